@@ -161,7 +161,7 @@ def _run_system_adapter_self_test(
         and (plan.driver is None or can_drive(name))
     ]
     encoded = {
-        "workloads": [name for name, one in able if can_run(plan, one.requires)],
+        "workloads": [name for name, one in able if can_run(plan, name, one.requires)],
         "faults": list_supported_faults(plan),
     }
     if as_json:

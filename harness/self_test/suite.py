@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ..adapters.single_file.adapter import EXTRA_WORKLOAD_FUNCTIONS
 from ..adapters.single_file.protocol_system import ProtocolSystem
 from ..api import registry
 from ..api.cluster import Cluster
@@ -78,9 +79,10 @@ def list_capabilities(plan: Plan) -> frozenset[str]:
     return offered
 
 
-def can_run(plan: Plan, required: frozenset[str]) -> bool:
+def can_run(plan: Plan, workload: str, required: frozenset[str]) -> bool:
     """Return True if the self-test leaves no doubt that a workload with these requirements can run."""
-    is_missing = isinstance(plan.system, ProtocolSystem) and plan.system.find_missing(required)
+    features = required | {EXTRA_WORKLOAD_FUNCTIONS.get(workload, "")}
+    is_missing = isinstance(plan.system, ProtocolSystem) and plan.system.find_missing(features)
     return required <= list_capabilities(plan) and not is_missing
 
 

@@ -19,6 +19,8 @@ from ...harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Mon
 PROBE = "chaos-probe"
 REPLICA = "replica"
 """The role of a node that has a copy of the data, but that the clients avoid."""
+DELETE = "delete"
+"""The feature of deleting keys. It is no capability, so it has the name of the adapter's function."""
 FAILURES = (DefiniteFailure, Indeterminate, OSError)
 HEALTH_S = 5.0
 """The time limit of each step of the health check."""
@@ -27,6 +29,7 @@ ATTEMPTS = 6
 """How often a feature is tried, because one failure may be due to an election."""
 LEASE_MS = 5_000
 CLIENT_OF = {
+    DELETE: "key-value",
     "compare-and-set": "key-value",
     "fencing": "locks",
     "acknowledgements": "messages",
@@ -39,6 +42,8 @@ class StoreProtocol(WireProtocol):
 
     probed = "key-value"
     """The capability of the client that `write_probe` and `has_probe` receive."""
+    followers_reject_writes = False
+    """True if a healthy node may reject writes although `read_role` does not call it a replica."""
 
     def __init__(self) -> None:
         self._numbers = itertools.count(1)
@@ -66,18 +71,33 @@ class StoreProtocol(WireProtocol):
                     if await self.read_role(cluster.address(node, client=PROBE_HOST), config) != REPLICA:
                         serving.append(node)
             for node in serving:
-                number = next(self._numbers)
-                step = f"a write at {serving[0]}"
-                async with self._connect(cluster, serving[0], config) as client:
-                    await self.write_probe(client, number)
+                step = "a write"
+                writer, number = await self._write_anywhere(cluster, serving, config)
                 step = f"a read at {node}"
                 async with self._connect(cluster, node, config) as client:
                     while not await self.has_probe(client, number):
-                        step = f"{node} lacks a write to {serving[0]}, so the nodes may not form one cluster"
+                        step = f"{node} lacks a write to {writer}, so the nodes may not form one cluster"
                         await asyncio.sleep(POLL_S)
         except FAILURES as error:
             return f"{step}: {str(error) or 'timed out'}"
         return "" if serving else "every node is a replica"
+
+    async def _write_anywhere(
+        self, cluster: Cluster, nodes: Sequence[str], config: Mapping[str, Any]
+    ) -> tuple[str, int]:
+        """Write a new number at the first node that accepts it, and return both."""
+        errors = []
+        for node in nodes:
+            number = next(self._numbers)
+            try:
+                async with self._connect(cluster, node, config) as client:
+                    await self.write_probe(client, number)
+                return node, number
+            except FAILURES as error:
+                errors.append(f"{node}: {str(error) or 'timed out'}")
+                if not self.followers_reject_writes:
+                    break
+        raise ConnectionError("; ".join(errors))
 
     @contextlib.asynccontextmanager
     async def _connect(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> AsyncIterator[Any]:
@@ -109,6 +129,8 @@ class StoreProtocol(WireProtocol):
                             return ""
                         except FAILURES as error:
                             why = str(error) or why
+                        except (LookupError, ValueError) as error:
+                            return f"a response lacks a field or has an unexpected value: {error!r}"
             return why
         finally:
             await client.close()
@@ -117,11 +139,17 @@ class StoreProtocol(WireProtocol):
         """Send the requests of a capability for a new key. The workloads check the results."""
         match capability:
             case "key-value":
+                # If absence looked like an error or a value, a lost write could not be recognized.
+                if (value := (await client.get(f"{PROBE}-absent")).value) is not None:
+                    raise ConnectionError(f"a key that was never written holds {value!r}")
                 await client.put(key, 1)
                 await client.get(key)
             case "compare-and-set":
                 await client.put(key, 1)
                 await client.compare_and_set(key, 1, 2)
+            case "delete":
+                await client.put(key, 1)
+                await client.delete(key)
             case "counters":
                 await client.add(key, 1)
                 await client.value(key)

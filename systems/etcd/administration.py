@@ -17,6 +17,7 @@ from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.storage_checks import ReplicaDigest
 from ..clients.etcd.gateway import ErrorResponse, Gateway, encode_base64
 from ..clients.etcd.kv_service import KvService
+from ..clients.etcd.status import parse_role
 from . import PEER, format_http_url
 from .system import ANSWER_S, HOST, MAX_LAG, MOVE_S
 
@@ -83,7 +84,7 @@ async def hand_over_leadership(cluster: Cluster, node: str) -> Evidence:
     """Transfer leadership to the next voting member, as `etcdctl move-leader` does."""
     try:
         status = await call_member(cluster, node, "maintenance/status", MOVE_S)
-        if not _is_leader(status):
+        if parse_role(status) != "leader":
             return Evidence(False, f"{node} is not the leader")
         members = (await call_member(cluster, node, "cluster/member/list", MOVE_S))["members"]
         voters = [member["ID"] for member in members if not member.get("isLearner")]
@@ -101,7 +102,7 @@ async def move_leader(cluster: Cluster, node: str) -> None:
     while True:
         with contextlib.suppress(*REQUEST_ERRORS):
             status = await call_member(cluster, node, "maintenance/status")
-            if _is_leader(status):
+            if parse_role(status) == "leader":
                 return
             for other in cluster.members:
                 with contextlib.suppress(*REQUEST_ERRORS):
@@ -173,7 +174,3 @@ async def _repeat_until_done(
 
 def _get_peer_url(cluster: Cluster, node: str) -> str:
     return format_http_url(cluster.started_with(node).ports[PEER].peers[node])
-
-
-def _is_leader(status: Any) -> bool:
-    return bool(status.get("leader") == status["header"]["member_id"])

@@ -13,6 +13,7 @@ from ...harness.api.node_process import NodeFile
 from ...harness.api.versions import parse_numbers
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
 from ..clients.etcd.gateway import Gateway, encode_base64
+from ..clients.etcd.status import parse_role
 from . import BACKEND_BATCH, CATCH_UP_ENTRIES, COMPACTION_BATCH, PEER, format_http_url, join
 from .distribution import ETCD
 from .events import State
@@ -94,7 +95,4 @@ class EtcdMember:
 
     async def _read_status(self) -> State:
         status = await self._gateway.call("maintenance/status")
-        me = status["header"]["member_id"]
-        leader = status.get("leader", "0")
-        role = "leader" if leader == me else "follower" if leader != "0" else "candidate"
-        return State(role, term=int(status.get("raftTerm", 0)))
+        return State(parse_role(status) or "candidate", term=int(status.get("raftTerm", 0)))

@@ -13,9 +13,9 @@ from msgspec import json
 
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster
-from ..clients.redis.client import find_node_by_address as find_node_by_address
 from ..clients.redis.commands import CounterCommands, KeyValueCommands, SetCommands
 from ..clients.redis.connection import RedisConnection, run_command_on_new_connection
+from ..clients.redis.routing import find_node_by_address as find_node_by_address
 from . import SENTINEL, SERVER, SERVICE
 
 COMPARE_AND_SET = """

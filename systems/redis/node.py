@@ -17,6 +17,7 @@ from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
 from ..clients.redis.connection import RedisConnection, run_command_on_new_connection
+from ..clients.redis.roles import PRIMARY, parse_role
 from . import SENTINEL, SERVER, SERVICE
 from .distribution import REDIS
 from .events import State
@@ -90,11 +91,10 @@ class RedisServer(_Node):
         return lines
 
     async def query_state(self) -> State:
-        role, *more = await self._connection.call("ROLE")
-        if role == "master":
-            return State(role="primary")
-        host, port, link, _ = more
-        return State(role="replica", of=f"{host}:{port}", link=link)
+        role = parse_role(await self._connection.call("ROLE"))
+        if role.name == PRIMARY:
+            return State(role=role.name)
+        return State(role=role.name, of="{}:{}".format(*role.primary), link=role.link)
 
 
 class Sentinel(_Node):

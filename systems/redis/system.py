@@ -133,6 +133,7 @@ class RedisSystem(ExternalSystem):
         """Return True if all Sentinels agree on the primary and know all nodes, and all other servers
         replicate from that primary.
         """
+        from ..clients.redis.roles import PRIMARY, parse_role
         from .client import find_node_by_address
 
         query_node = partial(_query_node, cluster)
@@ -151,11 +152,11 @@ class RedisSystem(ExternalSystem):
             if len(dict.fromkeys(named)) != 1 or named[0] is None:
                 return False
             for server in servers:
-                role, *more = await query_node(server, "ROLE")
-                if (server == named[0]) != (role == "master"):
+                role = parse_role(await query_node(server, "ROLE"))
+                if (server == named[0]) != (role.name == PRIMARY):
                     return False
-                if role != "master" and (
-                    more[2] != "connected" or find_node_by_address(cluster, more[0], int(more[1])) != named[0]
+                if role.name != PRIMARY and (
+                    role.link != "connected" or find_node_by_address(cluster, *role.primary) != named[0]
                 ):
                     return False
         except (DefiniteFailure, OSError):

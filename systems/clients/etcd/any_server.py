@@ -3,42 +3,105 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ....harness.api.capabilities import WatchEvent
 from ....harness.api.cluster import Cluster
+from ....harness.api.errors import UserError
 from ....harness.api.node import Address
-from ..store_protocol import StoreProtocol
-from .client import CLIENTS
+from ....harness.api.wire_protocol import Feature
+from ..store_protocol import DELETE, FAILURES, PROBE, StoreProtocol
+from .client import CLIENTS, EtcdKeyValue
 from .grpc_connection import GrpcError
-from .kv_service import KvService
-from .settings import CAPABILITIES, CLIENT_SETTINGS, EtcdGuarantees
+from .settings import CAPABILITIES, CLIENT_SETTINGS, REQUESTS, EtcdGuarantees
+from .status import parse_role
 
 
 class EtcdProtocol(EtcdGuarantees, StoreProtocol):
     capabilities = CAPABILITIES
     port = 2379
-    settings = CLIENT_SETTINGS
+    settings = (*CLIENT_SETTINGS, REQUESTS)
+    followers_reject_writes = True
     client_modules = ("grpclib",)
     extra = "grpc"
+    _rejection: str | None = None
+    """The server's error for a request that Kubernetes does not send. None until such requests were tried."""
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         from .grpc_gateway import GrpcGateway
+        from .kubernetes import KubernetesGateway, KubernetesKeyValue
 
-        client = CLIENTS[capability](cluster, host, config)
-        client.transport = GrpcGateway
+        kind = CLIENTS[capability]
+        requests = config[REQUESTS.name]
+        is_limited = bool(self._rejection) if requests == "auto" else requests == "kubernetes"
+        client = (KubernetesKeyValue if is_limited and kind is EtcdKeyValue else kind)(cluster, host, config)
+        client.transport = KubernetesGateway if is_limited and capability != "locks" else GrpcGateway
         return client
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str | None:
-        service = KvService(address, config["etcd.timeout.ms"] / 1000, "Maintenance")
+        from .grpc_gateway import GrpcGateway
+
+        gateway = GrpcGateway(address, config["etcd.timeout.ms"] / 1000)
         try:
-            status = await service.call("Status")
+            return parse_role(await gateway.call("maintenance/status"))
         except GrpcError:
             return None
         finally:
-            await service.close()
-        return "leader" if status.leader and status.leader == status.header.member_id else "follower"
+            await gateway.close()
+
+    async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        return await self._choose_requests(cluster, config) or await super().check_health(cluster, config)
+
+    async def try_features(
+        self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]
+    ) -> Sequence[Feature]:
+        await self._choose_requests(cluster, config)  # An adapter may replace the health check.
+        # The choice determines the keys, so it must not change once a workload has started.
+        self._rejection = self._rejection or ""
+        features = list(await super().try_features(cluster, config, capabilities))
+        if self._rejection and config[REQUESTS.name] == "auto":
+            if config.get("client.processes"):
+                raise UserError(
+                    "client.processes: the server has only the requests of Kubernetes, which other "
+                    f"processes do not detect: add --set {REQUESTS.name}=kubernetes"
+                )
+            error = f"{self._rejection}. The clients send only what Kubernetes sends ({REQUESTS.name})"
+            features.append(Feature("full key-value API", frozenset({REQUESTS.name}), error))
+        return features
+
+    async def _choose_requests(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        """Find out once whether the server has only the requests of Kubernetes. Return why that is not
+        known yet, or an empty string.
+        """
+        errors = []
+        for node in cluster.members:
+            if self._rejection is not None or config[REQUESTS.name] != "auto":
+                break
+            try:
+                self._rejection = await self._find_rejection(cluster, node, config)
+            except FAILURES as error:
+                errors.append(f"a write at {node}: {str(error) or 'timed out'}")
+        return "; ".join(errors) if self._rejection is None else ""
+
+    async def _find_rejection(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> str:
+        async def find_error(requests: str, *capabilities: str) -> str:
+            async with self._connect(cluster, node, {**config, REQUESTS.name: requests}) as client:
+                try:
+                    for capability in capabilities:
+                        await self.try_capability(capability, client, f"{PROBE}-{next(self._numbers)}")
+                except GrpcError as error:
+                    return str(error)
+            return ""
+
+        # A write that succeeds shows that the errors after it do not come from a node that is still starting.
+        if await find_error("kubernetes", "key-value"):
+            if error := await find_error("all", "key-value"):
+                raise ConnectionError(error)
+            if await find_error("kubernetes", "key-value"):
+                return ""
+        others = ("all", "compare-and-set", DELETE)
+        return await find_error(*others) and await find_error(*others)
 
     async def try_capability(self, capability: str, client: Any, key: str) -> None:
         if capability not in ("watches", "watch-deletes"):

@@ -11,12 +11,13 @@ import asyncio
 import contextlib
 import json
 import math
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping
 from typing import Any, Protocol
 
 from ....harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
 from ....harness.api.cluster import Cluster
 from ....harness.api.node import Address
+from ..values import decode_value
 from .gateway import Gateway, decode_base64, encode_base64, get_prefix_range_end
 from .kv_service import COMPARE_VALUE, COMPARE_VERSION, KvService
 
@@ -33,6 +34,15 @@ class Transport(Protocol):
     async def call(self, method: str, **request: Any) -> Any: ...
     def stream(self, method: str, *requests: Any) -> AsyncGenerator[Any, None]: ...
     async def close(self) -> None: ...
+
+
+@contextlib.contextmanager
+def before_write() -> Iterator[None]:
+    """Turn the failure of a read into the definite failure of the write that would have followed it."""
+    try:
+        yield
+    except OSError as error:
+        raise DefiniteFailure(f"the read before the write: {error}") from None
 
 
 class EtcdClient:
@@ -86,8 +96,18 @@ class EtcdClient:
         self._requests = 0
 
     async def read_key_range(self, key: str, **more: Any) -> list[Any]:
-        answer = await self.call("kv/range", key=encode_base64(key), serializable=self._serializable, **more)
-        return list(answer.get("kvs", ()))
+        held: list[Any] = []
+        while True:
+            page = await self.call(
+                "kv/range", key=encode_base64(key), serializable=self._serializable, **more
+            )
+            held += page.get("kvs", ())
+            # A server may limit the size of a response, although the request has no limit.
+            if not (page.get("more") and "range_end" in more):
+                return held
+            if not page.get("kvs") or (last := decode_base64(held[-1]["key"])) < key:
+                raise ConnectionError("Range reports more keys, but does not return them")
+            key = f"{last}\0"
 
     async def put_if_unchanged(self, key: str, held: Any | None, value: str) -> bool:
         """Write the key only if it has not changed since it was read, and return True on success. `held`
@@ -116,11 +136,11 @@ class EtcdKeyValue(EtcdClient):
 
     async def get(self, key: str) -> Read:
         held = (await self._call_service("Range", key=key.encode(), serializable=self._serializable)).kvs
-        return Read(json.loads(held[0].value), held[0].mod_revision) if held else Read(None)
+        return Read(decode_value(held[0].value), held[0].mod_revision or None) if held else Read(None)
 
     async def put(self, key: str, value: Any) -> Any:
         response = await self._call_service("Put", key=key.encode(), value=json.dumps(value).encode())
-        return response.header.revision
+        return response.header.revision or None
 
     async def delete(self, key: str) -> None:
         await self._call_service("DeleteRange", key=key.encode())
@@ -149,10 +169,8 @@ class EtcdCounters(EtcdClient):
     async def add(self, key: str, delta: int) -> None:
         """Add `delta` by read and compare-and-set, retrying if another client writes in between."""
         for _ in range(MAX_ATTEMPTS):
-            try:
+            with before_write():
                 held = await self.read_key_range(key)
-            except OSError as error:
-                raise DefiniteFailure(f"the read before the write: {error}") from None
             before = int(decode_base64(held[0]["value"])) if held else 0
             if await self.put_if_unchanged(key, held[0] if held else None, str(before + delta)):
                 return
@@ -270,12 +288,15 @@ def parse_watch_response(response: Mapping[str, Any]) -> list[WatchEvent] | list
     if response.get("canceled"):
         raise ConnectionError(f"the watch was cancelled: {response.get('cancel_reason', 'no reason given')}")
     if not response.get("events") and not response.get("created"):
-        return [Progress(int(response["header"]["revision"]))]
+        revision = int(response.get("header", {}).get("revision", 0))
+        return [Progress(revision)] if revision else []
     return [
         WatchEvent(
             int(event["kv"]["mod_revision"]),
             decode_base64(event["kv"]["key"]).removeprefix(WATCHED_PREFIX),
-            None if event.get("type") == "DELETE" else json.loads(decode_base64(event["kv"]["value"])),
+            None
+            if event.get("type") == "DELETE"
+            else decode_value(decode_base64(event["kv"].get("value", ""))),
         )
         for event in response.get("events", ())
     ]

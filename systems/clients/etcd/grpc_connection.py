@@ -35,6 +35,7 @@ ACK = 0x1
 END_HEADERS = 0x4
 PADDED = 0x8
 PRIORITY = 0x20
+PRIORITY_BYTES = 5
 INITIAL_WINDOW_SIZE = 4
 DEFAULT_WINDOW = 65_535
 MAX_FRAME_BYTES = 16_384
@@ -155,8 +156,12 @@ class GrpcConnection(asyncio.Protocol):
             self._finish_call(ConnectionError(f"the call was reset with code {int.from_bytes(payload)}"))
 
     def _handle_response_frame(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
-        if stream != self._stream or flags & (PADDED | PRIORITY):
+        if stream != self._stream:
             raise ValueError(f"unexpected frame of type {kind} with flags {flags:#x} on stream {stream}")
+        if flags & PADDED:
+            payload = payload[1 : len(payload) - int.from_bytes(payload[:1])]
+        if flags & PRIORITY:
+            payload = payload[PRIORITY_BYTES:]
         self._has_stream_ended |= bool(flags & END_STREAM)
         if kind == DATA:
             self._body.append(payload)

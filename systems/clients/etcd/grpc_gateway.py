@@ -29,6 +29,7 @@ METHODS = {
     "lease/keepalive": ("etcdserverpb.Lease", "LeaseKeepAlive"),
     "lock/lock": ("v3lockpb.Lock", "Lock"),
     "lock/unlock": ("v3lockpb.Lock", "Unlock"),
+    "maintenance/status": ("etcdserverpb.Maintenance", "Status"),
     "watch": ("etcdserverpb.Watch", "Watch"),
 }
 """The service and the method for each path of the gateway."""

@@ -36,6 +36,13 @@ CLIENT_SETTINGS = (
     ),
     client("etcd.watch.progress", True, "Whether each new watch requests a progress notification"),
 )
+REQUESTS = client(
+    "etcd.requests",
+    "auto",
+    "kubernetes: only the requests that Kubernetes sends; all: also Put, DeleteRange and comparisons of "
+    "values; auto: all, unless the server rejects one of those",
+    choices=("auto", "all", "kubernetes"),
+)
 
 
 class EtcdGuarantees(SafeSettings):

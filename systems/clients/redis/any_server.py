@@ -2,40 +2,76 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ....harness.adapters.homogeneous import SafeSettings
 from ....harness.api.anomalies import Cause
+from ....harness.api.capabilities import DefiniteFailure
 from ....harness.api.cluster import Cluster
 from ....harness.api.node import Address
-from ..store_protocol import PROBE, REPLICA, StoreProtocol
-from .client import CLIENTS, is_replica, read_role
+from ....harness.api.wire_protocol import Feature
+from ..store_protocol import DELETE, PROBE, REPLICA, StoreProtocol
+from .client import CLIENTS
 from .connection import ErrorReply, RedisConnection
-from .settings import CLIENT_SETTINGS
+from .roles import CONNECTING, FOLLOWER, PRIMARY
+from .routing import Routing
+from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, TRUST_REDIRECTS
 
 
 class RedisProtocol(SafeSettings, StoreProtocol):
     capabilities = frozenset(CLIENTS)
     port = 6379
-    settings = CLIENT_SETTINGS
+    followers_reject_writes = True
+    settings = (*CLIENT_SETTINGS, TRUST_REDIRECTS, FOLLOWER_ERROR)
     safe: Mapping[str, tuple[Any, str]] = {"redis.reads": ("primary", Cause.STALE_COPY)}
 
+    def __init__(self) -> None:
+        super().__init__()
+        self._routing = Routing()
+
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
-        return CLIENTS[capability](cluster, host, config)
+        return CLIENTS[capability](cluster, host, config, self._routing)
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str:
-        """Use ROLE. A server without that command leads unless it rejects or redirects a read."""
-        connection = RedisConnection(address, config["redis.timeout.ms"] / 1000)
+        """Return the role that the node states. Without one, it leads unless it rejects a read."""
+        connection = RedisConnection(address, config["redis.timeout.ms"] / 1000, rejections=())
+        follower_error = config[FOLLOWER_ERROR.name]
         try:
-            if not (role := await read_role(connection)):
+            role = await self._routing.roles.read(connection)
+            if role.link in CONNECTING:
+                raise ConnectionError("the replica is not connected to its primary")
+            if not role.name or follower_error:
                 await connection.call("GET", PROBE)
-        except ErrorReply:
-            return "follower"
+        except ErrorReply as error:
+            return REPLICA if follower_error and follower_error in str(error) else FOLLOWER
         finally:
             await connection.close()
-        if is_replica(role) and any(
-            state in role for state in ("connect", "connecting", "handshake", "sync")
-        ):
-            raise ConnectionError("the replica is not connected to its primary")
-        return REPLICA if is_replica(role) else "primary"
+        return role.name or PRIMARY
+
+    async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        return await super().check_health(cluster, {**config, "redis.reads": "any"})
+
+    async def has_probe(self, client: Any, number: int) -> bool:
+        try:
+            return await super().has_probe(client, number)
+        except DefiniteFailure as error:
+            hint = f"if healthy followers reply so, put a part of the reply in {FOLLOWER_ERROR.name}"
+            raise DefiniteFailure(f"{error} ({hint})") from None
+
+    async def try_features(
+        self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]
+    ) -> Sequence[Feature]:
+        # The shared state may come from an earlier run.
+        self._routing.has_trusted_redirect = False
+        if "key-value" in capabilities:
+            capabilities |= {DELETE}
+        return await super().try_features(cluster, config, capabilities)
+
+    def describe_limits(self, capabilities: Collection[str]) -> Iterator[str]:
+        if self._routing.has_trusted_redirect:
+            yield (
+                "writes were sent again after a redirect, as Redis's protocol prescribes. If the server also "
+                "redirects writes that it may have executed, they can take effect twice; to rule that out, "
+                f"repeat the test with --set {TRUST_REDIRECTS.name}=false"
+            )

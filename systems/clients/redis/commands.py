@@ -8,6 +8,18 @@ from typing import Any
 from msgspec import json
 
 from ....harness.api.capabilities import Read
+from ..values import decode_value
+
+
+def decode_register(reply: Any) -> Any:
+    """Decode a reply to GET. No value is empty, and some servers reply with an empty string for nil."""
+    return None if reply in (None, "") else decode_value(str(reply))
+
+
+def require_list(command: str, reply: Any) -> list[str]:
+    if not isinstance(reply, list | None):
+        raise ConnectionError(f"{command} returned {reply!r}")
+    return [str(each) for each in reply or ()]
 
 
 class Commands(ABC):
@@ -20,8 +32,7 @@ class Commands(ABC):
 
 class KeyValueCommands(Commands):
     async def get(self, key: str) -> Read:
-        held = await self.read("GET", key)
-        return Read(None if held is None else json.decode(held))
+        return Read(decode_register(await self.read("GET", key)))
 
     async def put(self, key: str, value: Any) -> Any:
         await self.write("SET", key, json.encode(value))
@@ -46,4 +57,4 @@ class SetCommands(Commands):
         await self.write("SREM", key, element)
 
     async def members(self, key: str) -> list[str]:
-        return sorted(await self.read("SMEMBERS", key))
+        return sorted(require_list("SMEMBERS", await self.read("SMEMBERS", key)))

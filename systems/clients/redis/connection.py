@@ -27,7 +27,15 @@ class ErrorReply(ConnectionError):
 class RedisConnection:
     """A connection that runs one command at a time and connects on first use."""
 
-    def __init__(self, address: Address, timeout_s: float, password: str = "") -> None:
+    def __init__(
+        self,
+        address: Address,
+        timeout_s: float,
+        password: str = "",
+        *,
+        rejections: tuple[str, ...] = DEFINITE_ERROR_PREFIXES,
+    ) -> None:
+        self._rejections = rejections
         self._address = address
         self._timeout_s = timeout_s
         self._greeting = ("AUTH", password) if password else ("PING",)
@@ -52,9 +60,7 @@ class RedisConnection:
             protocol.close()
             raise
         if isinstance(reply, hiredis.ReplyError):
-            raise (DefiniteFailure if str(reply).startswith(DEFINITE_ERROR_PREFIXES) else ErrorReply)(
-                str(reply)
-            )
+            raise (DefiniteFailure if str(reply).startswith(self._rejections) else ErrorReply)(str(reply))
         return reply
 
     async def _connect(self) -> _RedisProtocol:
@@ -119,6 +125,10 @@ class _RedisProtocol(asyncio.Protocol):
             self.close(f"invalid reply: {error}")
             return
         if value is False:
+            return
+        if self._reader.has_data():
+            # The second reply would be taken for that of the next command.
+            self.close(f"the server sent another reply after {value!r}")
             return
         reply = self._reply
         self._reply = None

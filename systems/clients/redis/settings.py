@@ -9,3 +9,14 @@ CLIENT_SETTINGS = (
     client("redis.reads", "primary", "Which servers handle reads", choices=("primary", "any")),
     client("redis.timeout.ms", 1_000, "How long a client waits for a connection or a response", minimum=1),
 )
+TRUST_REDIRECTS = client(
+    "redis.trust.redirects",
+    True,
+    "Whether a redirect proves that a write was not executed, so that it is sent again. Otherwise its "
+    "outcome is unknown",
+)
+FOLLOWER_ERROR = client(
+    "redis.follower.error",
+    "",
+    "A part of the error with which a healthy follower rejects reads, if that error does not name the leader",
+)

@@ -8,25 +8,30 @@ import pytest
 
 from chaos_harness import DefiniteFailure
 from chaos_harness.harness.api.node import Address, NodeEvent
-from chaos_harness.systems.clients.redis.client import DirectKeyValue
+from chaos_harness.harness.api.topology import Topology
+from chaos_harness.systems.clients.redis.any_server import RedisProtocol
 
-USUAL = {"ROLE": "-ERR unknown command", "GET": "$1\r\n1", "SET": "+QUEUED", "EXEC": "*1\r\n+OK"}
+USUAL = {"ROLE": "-ERR unknown command", "GET": "$1\r\n1", "EXEC": "*1\r\n+OK"}
 SWAP = "WATCH GET MULTI SET EXEC"
+SLAVE = "+role:slave"
 
 
-async def swap(replies):
-    """Return the outcome of a compare-and-set, and the commands that each node received. Node `a` sends
-    `replies`, where None closes the connection.
+async def play(replies, act, settings=None):
+    """Return the outcome of `act(protocol, cluster, config)`, and the commands that each node received. Node
+    `a` sends `replies`, where None closes the connection.
     """
     received = {"a": [], "b": []}
 
     async def serve(node, reader, writer):
         parser = hiredis.Reader(encoding="utf-8")
+        is_queuing = False
         while data := await reader.read(1000):
             parser.feed(data)
             name = parser.gets()[0]
-            received[node] += {name} - {"PING", "ROLE"}
-            if (reply := (USUAL | replies if node == "a" else USUAL).get(name, "+OK")) is None:
+            received[node] += {name} - {"PING", "ROLE", "INFO"}
+            is_queuing = name == "MULTI" or (is_queuing and name != "EXEC")
+            usual = USUAL | ({"SET": "+QUEUED"} if is_queuing else {})
+            if (reply := (usual | replies if node == "a" else usual).get(name, "+OK")) is None:
                 break
             writer.write(f"{reply}\r\n".encode())
         writer.close()
@@ -34,16 +39,29 @@ async def swap(replies):
     servers = {n: await asyncio.start_server(lambda r, w, n=n: serve(n, r, w), "127.0.0.1") for n in received}
     cluster = SimpleNamespace(
         members=("a", "b"),
+        topology=Topology(nodes=()),
         address=lambda node, client: Address(*servers[node].sockets[0].getsockname()),
         events=[NodeEvent(0, "b", "listening", {"host": "b", "port": 1})],
     )
-    client = DirectKeyValue(cluster, "client-0", {"redis.timeout.ms": 30_000, "redis.reads": "primary"})
-    [outcome] = await asyncio.gather(client.compare_and_set("k", 1, 2), return_exceptions=True)
-    await client.close()
+    config = {each.name: each.default for each in RedisProtocol.settings} | {"redis.timeout.ms": 30_000}
+    outcome = await act(RedisProtocol(), cluster, config | (settings or {}))
     await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()})
     for server in servers.values():
         server.close()
-    return outcome if isinstance(outcome, bool) else type(outcome), *map(" ".join, received.values())
+    return outcome, *map(" ".join, received.values())
+
+
+def call(replies, method, *arguments, settings=None, times=1, capability="key-value"):
+    """Call a method of new clients on one host, and return the last outcome with the commands."""
+
+    async def act(protocol, cluster, config):
+        for _ in range(times):
+            client = protocol.client(capability, cluster, "client-0", config)
+            [outcome] = await asyncio.gather(getattr(client, method)(*arguments), return_exceptions=True)
+            await client.close()
+        return type(outcome) if isinstance(outcome, Exception) else outcome
+
+    return asyncio.run(play(replies, act, settings))
 
 
 @pytest.mark.parametrize(
@@ -62,4 +80,63 @@ async def swap(replies):
     ],
 )
 def test_compare_and_set(replies, expected):
-    assert asyncio.run(swap(replies)) == expected
+    assert call(replies, "compare_and_set", "k", 1, 2) == expected
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        "-TRY b:1",
+        "-CLUSTERDOWN leadership lost",
+        "-NOREPLICAS",
+        "+ERR failed",
+        "$-1",
+        ":0",
+        "+OK\r\n-ERR late",
+    ],
+)
+def test_unusual_reply_leaves_a_write_unknown(reply):
+    assert call({"SET": reply}, "put", "k", 1) == (ConnectionError, "SET", "")
+
+
+@pytest.mark.parametrize("reply", ["-MOVED 0 b:1", "-REDIRECT b:1"])
+def test_redirected_write_is_repeated_only_if_trusted(reply):
+    assert call({"SET": reply}, "put", "k", 1) == (None, "SET", "SET")
+    distrust = {"redis.trust.redirects": False}
+    assert call({"SET": reply}, "put", "k", 1, settings=distrust) == (ConnectionError, "SET", "")
+
+
+def test_next_client_avoids_the_node_that_returned_an_error():
+    assert call({"SET": "-ERR not the leader"}, "put", "k", 1, times=2) == (None, "SET", "SET")
+
+
+def test_nil_without_watch_is_no_conflict():
+    replies = {"RPUSH": "+QUEUED", "EXEC": "*-1"}
+    assert call(replies, "transact", [("append", "k", 1)], capability="transactions")[0] is ConnectionError
+
+
+@pytest.mark.parametrize(
+    ("replies", "value", "at_a", "at_b"),
+    [
+        ({"GET": "-ERR the leader is b:1."}, 1, "GET", "GET"),
+        ({"GET": "$0\r\n"}, None, "GET", ""),
+        ({"GET": ":0"}, 0, "GET", ""),
+        ({"GET": "+[damaged"}, "[damaged", "GET", ""),
+        ({"INFO": SLAVE}, 1, "SET GET", ""),
+        ({"INFO": SLAVE, "SET": "-ERR read only"}, 1, "SET", "GET"),
+        ({"INFO": "$33\r\nrole:slave\r\nmaster_link_status:up"}, 1, "", "GET"),
+    ],
+)
+def test_read(replies, value, at_a, at_b):
+    assert call(replies, "get", "k") == ((value, None), at_a, at_b)
+
+
+def test_server_may_disconnect_after_an_unknown_command():
+    assert call({"ROLE": None, "INFO": None}, "put", "k", 1, times=5) == (None, "SET", "")
+
+
+def test_health_check_names_the_setting_for_followers_that_reject_reads():
+    replies = dict.fromkeys(("GET", "SET"), "-ERR not the leader")
+    assert "redis.follower.error" in asyncio.run(play(replies, RedisProtocol.check_health))[0]
+    settings = {"redis.follower.error": "not the leader"}
+    assert asyncio.run(play(replies, RedisProtocol.check_health, settings))[0] == ""

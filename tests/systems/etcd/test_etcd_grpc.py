@@ -129,3 +129,10 @@ def test_a_large_request_waits_for_both_windows() -> None:
 def test_a_comparison_with_version_zero_is_sent() -> None:
     compare = MESSAGES["Compare"](key=b"k", target=COMPARE_VERSION, version=0)
     assert compare.SerializeToString() == b"\x10\x00\x1a\x01k\x20\x00"
+
+
+def test_padding_and_priority_are_skipped() -> None:
+    block = b"\x02" + bytes(5) + hpack.Encoder().encode([("grpc-status", "0")]) + bytes(2)
+    flags = http2.END_HEADERS | http2.END_STREAM | http2.PADDED | http2.PRIORITY
+    response = encode_message(REVISION_7) + encode_frame(http2.HEADERS, flags, 1, block)
+    assert asyncio.run(put(response)).header.revision == 7

@@ -1,0 +1,139 @@
+"""Chooses the node for each operation of a client.
+
+Each operation starts at the client's own node, so that a deposed leader keeps being tested. A read follows
+any error that names another node. A write is sent again only after a redirect of Redis's protocol, which
+states that it was not executed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from ....harness.api.capabilities import DefiniteFailure
+from ....harness.api.cluster import Cluster
+from ....harness.api.wire_protocol import PROBE_HOST
+from ....harness.nodes.external import STARTED
+from ..session import client_host_number
+from ..store_protocol import PROBE, REPLICA
+from .commands import Commands
+from .connection import ErrorReply, RedisConnection
+from .replies import REDIRECTS, REJECTIONS, CommandError, prepare, send, write
+from .roles import FOLLOWER, RoleReader
+from .settings import TRUST_REDIRECTS
+
+MAX_REDIRECTS = 3
+
+
+def find_node_by_address(cluster: Cluster, host: str, port: int) -> str | None:
+    """Return the name of the node that listens at this address, or None."""
+    for event in reversed(cluster.events):
+        if event.kind == STARTED and (event.fields["host"], event.fields["port"]) == (host, port):
+            return event.node
+    return None
+
+
+@dataclass
+class Routing:
+    """What the clients of one cluster share. It outlives a client, which an unknown outcome ends."""
+
+    roles: RoleReader = field(default_factory=RoleReader)
+    skipped: Counter[str] = field(default_factory=Counter)
+    """For each client host, how many nodes have answered a write with an error of unknown meaning."""
+    has_trusted_redirect: bool = False
+
+
+class DirectClient(Commands):
+    def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any], routing: Routing) -> None:
+        self._cluster = cluster
+        self._host = host
+        self._routing = routing
+        self._timeout_s = config["redis.timeout.ms"] / 1000
+        self._reads_anywhere = config["redis.reads"] == "any"
+        self._trusts_redirects = config[TRUST_REDIRECTS.name]
+        self._first = client_host_number(host) + routing.skipped[host]
+        self._connections: dict[str, RedisConnection] = {}
+        self._primary: str | None = None
+        self.node: str | None = None
+        """The node that received the last request, which the history records."""
+
+    async def read(self, *words: str | int) -> Any:
+        return await self.run(lambda connection: send(connection, words), anywhere=self._reads_anywhere)
+
+    async def write(self, *words: str | bytes | int) -> Any:
+        return await self.run(lambda connection: write(connection, words))
+
+    async def run(
+        self, operation: Callable[[RedisConnection], Awaitable[Any]], *, anywhere: bool = False
+    ) -> Any:
+        """Run an operation on one connection, and again at each node to which it is redirected."""
+        try:
+            node = self._list_nodes()[0] if anywhere else await self._find_primary()
+            is_asking = False
+            for _ in range(MAX_REDIRECTS + 1):
+                try:
+                    if is_asking:
+                        await prepare(self._use(node), ("ASKING",))
+                    return await operation(self._use(node))
+                except CommandError as error:
+                    node = self._follow(error)
+                    is_asking = error.is_temporary
+            raise DefiniteFailure(f"more than {MAX_REDIRECTS} redirects")
+        except (DefiniteFailure, OSError):
+            self._primary = None
+            self._first += 1
+            raise
+
+    def _follow(self, error: CommandError) -> str:
+        """Return the node at which to repeat an operation, or raise the operation's outcome."""
+        if error.writes:
+            if not (error.is_redirect and self._trusts_redirects):
+                self._routing.skipped[self._host] += 1
+                raise ConnectionError(str(error)) from None
+            self._routing.has_trusted_redirect |= self._host != PROBE_HOST
+        for address in error.addresses:
+            node = find_node_by_address(self._cluster, *address)
+            if node is not None and (error.is_redirect or node != self.node):
+                return node
+        hint = ", which is not the {advertised} address of a node" if error.is_redirect else ""
+        raise DefiniteFailure(f"{error}{hint}") from None
+
+    def _list_nodes(self) -> list[str]:
+        members = self._cluster.members
+        return [members[(self._first + turn) % len(members)] for turn in range(len(members))]
+
+    async def _find_primary(self) -> str:
+        # A server that has closed the connection may have become a replica.
+        if self._primary is not None and self._connections[self._primary].is_open:
+            return self._primary
+        for node in self._list_nodes():
+            try:
+                if not await self._is_replica(self._use(node)):
+                    self._primary = node
+                    return node
+            except OSError as error:
+                raise DefiniteFailure(f"cannot read the role of {node}: {error}") from None
+        raise DefiniteFailure("every node is a replica")
+
+    async def _is_replica(self, connection: RedisConnection) -> bool:
+        role = await self._routing.roles.read(connection)
+        if role.name == FOLLOWER:
+            # A follower that neither forwards nor redirects writes does not claim to serve current data.
+            try:
+                await connection.call("SET", f"{PROBE}-{self._host}", 1)
+            except (DefiniteFailure, ErrorReply) as error:
+                return not str(error).startswith(REDIRECTS)
+        return role.name == REPLICA
+
+    def _use(self, node: str) -> RedisConnection:
+        self.node = node
+        if node not in self._connections:
+            address = self._cluster.address(node, client=self._host)
+            self._connections[node] = RedisConnection(address, self._timeout_s, rejections=REJECTIONS)
+        return self._connections[node]
+
+    async def close(self) -> None:
+        for connection in self._connections.values():
+            await connection.close()
