@@ -19,7 +19,7 @@ from ..harness.run.stored.outcome import load_stored_run_outcome
 from .advice import format_entries
 from .checklist import describe_omitted_scenarios, format_checklist_totals
 from .hazards import format_hazards
-from .terminal import format_anomaly, format_blame, format_faultless_hint
+from .terminal import format_anomaly, format_blame, format_driver_hint, format_faultless_hint
 from .tested import describe_faults_reads_and_load
 
 COLOURS = {Verdict.VALID: "green", Verdict.INVALID: "red", Verdict.UNKNOWN: "yellow"}
@@ -123,6 +123,7 @@ def _format_first_failed_run(runs: Sequence[RunLine]) -> list[str]:
         lines += [f"  reproduce  {outcome.result.repro}"] if outcome.result.repro else []
         lines += [f"  confirm    {outcome.result.confirm}"] if outcome.result.confirm else []
         lines += format_faultless_hint(outcome.result.without_faults)
+        lines += format_driver_hint(outcome.result.with_driver)
     return [*lines, f"  report     {run.dir}/report.html"] if run.dir else lines
 
 

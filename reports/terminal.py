@@ -74,6 +74,7 @@ def format_run_summary(
     if confirm := result.get("confirm"):
         lines.append(f"  confirm    {replace_control_characters(str(confirm))}")
     lines += format_faultless_hint(result.get("without_faults"))
+    lines += format_driver_hint(result.get("with_driver"))
     lines += [
         f"  {label:<10} {replace_control_characters(text)}"
         for label, text in describe_faults_reads_and_load(result)
@@ -91,6 +92,12 @@ def format_run_summary(
     if report is not None:
         lines.append(f"  report     {replace_control_characters(str(report))}")
     return "\n".join(lines)
+
+
+def format_driver_hint(command: object) -> list[str]:
+    if not command:
+        return []
+    return [f"  confirm    with another client: {replace_control_characters(str(command))}"]
 
 
 def format_faultless_hint(command: object) -> list[str]:

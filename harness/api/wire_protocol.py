@@ -16,10 +16,12 @@ import msgspec
 from .cluster import Cluster
 from .error_response import ErrorInjector
 from .events import Event
+from .history.history import History
 from .logs import ReplicatedLog
 from .node import Address
 from .node_process import NodeFile
 from .request_delay import RequestMatcher
+from .results import Anomaly
 from .settings import Scope, Setting
 from .system_features import ClusterView, Guarantees
 from .topology import Topology
@@ -75,6 +77,8 @@ class WireProtocol(Guarantees, ABC):
     """False if the client chooses the node for each read, so final reads cannot be repeated at others."""
     workload_defaults: Mapping[str, Any] = {}
     """Defaults for the settings of those workloads that have them."""
+    second_client: str = ""
+    """The bundled driver with which a user can repeat a finding."""
     request_matchers: Mapping[str, RequestMatcher] = {}
     error_injector: ErrorInjector | None = None
 
@@ -98,6 +102,16 @@ class WireProtocol(Guarantees, ABC):
     def describe_limits(self, capabilities: Collection[str]) -> Iterable[str]:
         """Return what the versions that `try_features` has seen cannot guarantee during faults."""
         return ()
+
+    def describe_doubts(
+        self,
+        capabilities: Collection[str],
+        config: Mapping[str, Any],
+        history: History,
+        anomalies: Sequence[Anomaly],
+    ) -> Iterable[str]:
+        """Return the reasons why a run's anomalies might be legal for this server."""
+        return self.describe_limits(capabilities) if anomalies and history.injected_faults else ()
 
     def view(self, topology: Topology) -> ClusterView | None:
         """Return the view of the monitors' events, or None if the monitors return roles."""

@@ -5,10 +5,15 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
+
+LIBRDKAFKA = "librdkafka"
+_EXAMPLES = "examples/drivers/kafka/python"
 
 
 def split_command(command: str) -> list[str]:
@@ -20,6 +25,18 @@ def split_command(command: str) -> list[str]:
     if not words or "\0" in command:
         raise UserError(f"driver {command!r}: expected a command, such as `node driver.js`")
     return words
+
+
+def resolve_command(command: str) -> list[str]:
+    """Return the words to execute. `librdkafka` is the bundled driver, unless a program has that name."""
+    if command != LIBRDKAFKA or shutil.which(command):
+        return split_command(command)
+    if find_spec("confluent_kafka") is None:
+        raise UserError(f"driver `{command}` needs confluent-kafka: pip install 'chaos-harness[librdkafka]'")
+    here = Path(__file__).resolve().parent
+    # The wheel has a copy of the example.
+    folder = here / LIBRDKAFKA if (here / LIBRDKAFKA).is_dir() else here.parents[1] / _EXAMPLES
+    return [sys.executable, str(folder / "confluent_driver.py")]
 
 
 def is_file(path: Path) -> bool:
@@ -39,7 +56,7 @@ def anchor_command(command: str, folder: Path) -> str:
 
 def check_command(command: str) -> None:
     """Raise `UserError` if the program cannot be run, or if storing the command would store a secret."""
-    program = split_command(command)[0]
+    program = resolve_command(command)[0]
     if mask_secrets_in_text(command) != command:
         raise UserError(
             f"driver `{command}`: the command is stored with the run, so it must not contain a secret: "

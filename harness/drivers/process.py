@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..nodes.process_tree import POLL_S, read_process_state
-from .command import split_command
+from .command import resolve_command
 from .conversation import Conversation, Violation
 from .protocol import Event
 
@@ -51,7 +51,7 @@ class DriverProcess:
     ) -> None:
         try:
             self._process = subprocess.Popen(
-                split_command(command),
+                resolve_command(command),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,

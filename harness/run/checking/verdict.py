@@ -131,6 +131,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """The command that repeats a finding of a simulated release on the real product."""
     without_faults: str | msgspec.UnsetType = msgspec.UNSET
     """The command that shows whether an unexplained finding on a real server needs a fault at all."""
+    with_driver: str | msgspec.UnsetType = msgspec.UNSET
+    """The command that repeats a finding with an independent client."""
     controls: tuple[ControlRun, ...] | msgspec.UnsetType = msgspec.UNSET
     """The runs without known flaws, which let `chaos check` reach the same verdict later."""
     is_overloaded: bool | msgspec.UnsetType = msgspec.UNSET

@@ -169,6 +169,8 @@ def execute_and_check_planned_run(
         result.confirm = repro.format_confirm_command(plan.spec, plan.system, folder) or msgspec.UNSET
     if history.injected_faults and not plan.backend.simulated:
         result.without_faults = repro.format_faultless_command(asked, result.anomalies) or msgspec.UNSET
+    driven = repro.format_driver_command(asked, plan, result.anomalies, _get_schedule_path(folder))
+    result.with_driver = driven or msgspec.UNSET
     result.sim_seconds = round(recording.end_ns / 1e9, 3)
     result.wall_seconds = round(time.monotonic() - started, 3)
     result.drawn = dict(plan.drawn)

@@ -15,6 +15,7 @@ from ...api.capabilities import Consumer, Log, Producer, TopicPartition
 from ...api.failures import STALL, Failure
 from ...api.formatting import format_seconds
 from ...api.history.ops import Op
+from ...api.log_settings import VISIBILITY_DELAY
 from ...api.workload import Test
 from .failing_keys import READ, WRITE
 from .stalls import GROUPS, MAX_ERROR_LENGTH, MIN_TIMEOUTS
@@ -55,6 +56,7 @@ def list_suspects(
 async def find_stall(test: Test, suspects: Iterable[Suspect], timeout_s: float, doubt: str) -> Failure | None:
     """Return a stall for the first suspect that fails several new clients, for at least `timeout_s`."""
     cluster, host = test.cluster, test.topology.clients[0]
+    timeout_s += test.config.get(VISIBILITY_DELAY.name, 0) / 1000
 
     async def probe(suspect: Suspect) -> Failure | None:
         began_ns = cluster.now_ns()

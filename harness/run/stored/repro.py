@@ -19,9 +19,12 @@ from ...api.results import Anomaly, Blame
 from ...api.settings import format_setting_value
 from ...api.spec import Field, Spec, list_user_settable_spec_fields
 from ...api.system import System
+from ...api.wire_protocol import PROTOCOL_SETTING
 from ..execution.run_secrets import mask_secrets_in_spec
+from ..planning.drivers import can_drive
+from ..planning.high_load import CLIENT_PROCESSES
 from ..planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
-from ..planning.plan import get_pace
+from ..planning.plan import Plan, get_pace
 
 ALWAYS_SHOWN_FIELDS = frozenset({"workload", "nemesis", "seed"})
 """The spec fields that appear in the command even if they have their default value."""
@@ -88,6 +91,19 @@ def format_faultless_command(spec: Spec, anomalies: Iterable[Anomaly]) -> str:
         return ""
     calm = msgspec.structs.replace(spec, nemesis="none", schedule=None, episodes=Spec().episodes)
     return format_repro_command(calm)
+
+
+def format_driver_command(spec: Spec, plan: Plan, anomalies: Iterable[Anomaly], schedule_file: str) -> str:
+    """Return the command that repeats a test with the second client of the adapter's protocol, or an empty
+    string if there is none or the server is not blamed.
+    """
+    protocol = plan.spec.config.get(PROTOCOL_SETTING)
+    driver = registry.load("protocols", protocol).second_client if protocol and plan.driver is None else ""
+    if not (driver and can_drive(spec.workload) and any(a.blame is Blame.SERVER for a in anomalies)):
+        return ""
+    settings = {name: value for name, value in spec.settings.items() if name != CLIENT_PROCESSES.name}
+    driven = msgspec.structs.replace(spec, driver=driver, settings=settings)
+    return format_repro_command(driven, schedule_file=schedule_file)
 
 
 def _format_option_values(field: Field, value: Any) -> Iterable[str]:

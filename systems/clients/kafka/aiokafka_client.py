@@ -109,8 +109,7 @@ class AiokafkaLog:
         ):
             while not await _do_all_partitions_have_leaders(client, topic, total):
                 with contextlib.suppress(*_TRANSIENT):
-                    # Ignore the response: the metadata shows whether the request succeeded.
-                    await client.send(client.get_random_node(), request)
+                    await _request_partitions(client, request)
                 await asyncio.sleep(self._config["retry.backoff.ms"] / 1000)
 
     def producer(self, *, transactional_id: str | None = None) -> Producer:
@@ -273,6 +272,21 @@ _STARTUP_ERRORS = (kafka.InvalidReplicationFactorError, kafka.NotControllerError
 """Errors that are retried because brokers that are still starting do not yet count towards the replication
 factor.
 """
+_UNSUPPORTED = (kafka.UnsupportedVersionError, kafka.PolicyViolationError, kafka.InvalidRequestError)
+
+
+async def _request_partitions(client: Any, request: Any) -> None:
+    """Raise `UserError` if the server never adds partitions. Otherwise the metadata shows the result."""
+    try:
+        response = await client.send(client.get_random_node(), request)
+    except (NotImplementedError, kafka.IncompatibleBrokerVersion):
+        why = "ApiVersions lists no usable version of CreatePartitions"
+    else:
+        errors = (kafka.for_code(code) for _, code, *_ in response.topic_errors)
+        if (error := next((each for each in errors if each in _UNSUPPORTED), None)) is None:
+            return
+        why = f"CreatePartitions v{response.API_VERSION} returned {error.message}"
+    raise UserError(f"the workload adds partitions, but {why}: change its setting grow.to to 0")
 
 
 async def _do_all_partitions_have_leaders(client: Any, topic: str, partitions: int) -> bool:

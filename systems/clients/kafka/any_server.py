@@ -8,12 +8,17 @@ from functools import partial
 from typing import Any
 
 from ....harness.api import log_settings
+from ....harness.api.anomalies import Cause, get_anomaly_definition
 from ....harness.api.cluster import Cluster
+from ....harness.api.durations import derive_waits
 from ....harness.api.errors import UserError
+from ....harness.api.grace_periods import GracePeriods
+from ....harness.api.history.history import History
 from ....harness.api.logs import ReplicatedLog
 from ....harness.api.node import Address
 from ....harness.api.node_process import NodeFile
 from ....harness.api.permitted_anomalies import Cost, Strain
+from ....harness.api.results import Anomaly, Blame
 from ....harness.api.settings import Scope
 from ....harness.api.system import ClusterView
 from ....harness.api.topology import Topology
@@ -37,6 +42,14 @@ ABORT_DELAY = Scope("harness")(
     "How long the server may take to abort a transaction after its timeout. It is not sent to the server",
     minimum=0,
 )
+DURABILITY = Scope("harness")(
+    "acknowledged.after",
+    "fsync",
+    "What the server does before it acknowledges a record. With `write`, the record may be lost if most of "
+    "its replicas lose power together. It is not sent to the server",
+    choices=("fsync", "write"),
+)
+FINAL_TIMEOUT = "final.timeout.ms"
 DELETING = ("retention.ms", "retention.bytes", "cleanup.policy")
 """The topic configurations that remove records, which the checkers would report as lost."""
 TRIAL_SETTINGS = {"auto.offset.reset": "earliest", "producer.clock.offset.ms": 0, "retries": 1}
@@ -46,6 +59,7 @@ TRIAL_SETTINGS = {"auto.offset.reset": "earliest", "producer.clock.offset.ms": 0
 class KafkaProtocol(WireProtocol):
     capabilities = frozenset({"log", "log-transactions", "groups"})
     port = 9092
+    second_client = "librdkafka"
     role = "broker"
     reads_at_each_node = False
     settings = (
@@ -53,6 +67,7 @@ class KafkaProtocol(WireProtocol):
         REPLICAS,
         TOPIC_CONFIG,
         ABORT_DELAY,
+        DURABILITY,
         log_settings.VISIBILITY_DELAY,
         log_settings.EXACT_OFFSETS,
         request_faults.LATE_REQUEST,
@@ -75,7 +90,15 @@ class KafkaProtocol(WireProtocol):
         return {REPLICAS.name: min(count, int(REPLICAS.default))}
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        return request_faults.choose_request_defaults(given)
+        defaults = dict(request_faults.choose_request_defaults(given))
+        if ABORT_DELAY.name in given:
+            names = (ABORT_DELAY.name, "transaction.timeout.ms")
+            times = {s.name: s.parse(given.get(s.name, s.default)) for s in self.settings if s.name in names}
+            # The final reads get half of the final phase, and must outlast the wait.
+            needed_ms = int(2.5 * GracePeriods(times).abort_wait_ms)
+            if needed_ms > derive_waits()[FINAL_TIMEOUT]:
+                defaults[FINAL_TIMEOUT] = needed_ms
+        return defaults
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         request_faults.validate_request_types(config)
@@ -120,6 +143,24 @@ class KafkaProtocol(WireProtocol):
                 "`--nemesis none` has another cause"
             )
 
+    def describe_doubts(
+        self,
+        capabilities: Collection[str],
+        config: Mapping[str, Any],
+        history: History,
+        anomalies: Sequence[Anomaly],
+    ) -> Iterator[str]:
+        names = {each.name for each in anomalies if each.blame is Blame.SERVER and not each.allowed}
+        # No history proves that a request was late, so the old protocol must not take the blame for a bug.
+        may_be_late = any(Cause.LATE_REQUEST in get_anomaly_definition(name).causes for name in names)
+        if may_be_late and history.injected_faults:
+            yield from self.describe_limits(capabilities)
+        if "lso-stuck" in names:
+            yield (
+                f"the server had {config[ABORT_DELAY.name] / 1000:g} s to abort an expired transaction: if "
+                f"its documentation allows more, state that with --set {ABORT_DELAY.name}"
+            )
+
     def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
         return leaders.BrokerMonitor(file, address).poll
 
@@ -150,6 +191,9 @@ class KafkaProtocol(WireProtocol):
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         yield from guarantees.list_producer_costs(config)
+        if config[DURABILITY.name] == "write" and 2 * strain.without_power > config[REPLICAS.name]:
+            # Only a setting of the server can prevent the loss.
+            yield Cost(DURABILITY.name, "write", None, (Cause.GONE,))
         yield from guarantees.list_isolation_costs(config)
         yield from guarantees.list_consumer_costs(config)
 

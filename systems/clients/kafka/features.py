@@ -8,6 +8,7 @@ from typing import Any
 
 from ....harness.api.capabilities import Consumer, Groups, TopicPartition
 from ....harness.api.errors import UserError
+from ....harness.api.log_settings import VISIBILITY_DELAY
 from ....harness.api.wire_protocol import PROBE_TIMEOUT, Feature
 from .request_trace import trace_failures
 from .wire.request_matching import API_KEYS
@@ -51,7 +52,7 @@ class FeatureTrial:
 
     async def _explain(self, trial: Coroutine[Any, Any, None]) -> str:
         """Run a trial, and return why it failed or an empty string."""
-        limit_s = self._config[PROBE_TIMEOUT.name] / 1000
+        limit_s = (self._config[PROBE_TIMEOUT.name] + self._config[VISIBILITY_DELAY.name]) / 1000
         with trace_failures() as failures:
             # Do not await the cancellation: closing a client waits for the requests that keep failing.
             task = asyncio.ensure_future(trial)
@@ -70,9 +71,10 @@ class FeatureTrial:
         return ("; ".join(failures.values()) or why) + advice
 
     async def _try_records(self) -> None:
-        await self._log.create_topic(
-            PROBE, partitions=1, replication_factor=self._config["replication.factor"]
-        )
+        factor = self._config["replication.factor"]
+        self._advice = f" (while creating a topic with --set replication.factor={factor})"
+        await self._log.create_topic(PROBE, partitions=1, replication_factor=factor)
+        self._advice = ""
         while lacking := await self._check_health():
             self._waiting = lacking
             await asyncio.sleep(POLL_MS / 1000)

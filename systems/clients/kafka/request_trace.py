@@ -10,6 +10,7 @@ from aiokafka import errors
 from aiokafka.conn import AIOKafkaConnection
 from kio.schema.errors import ErrorCode
 
+MAX_MESSAGE_LENGTH = 300
 _ERROR_NAMES = {int(code): code.name.upper() for code in ErrorCode}
 
 
@@ -26,8 +27,10 @@ def trace_failures() -> Iterator[dict[str, str]]:
             failures[name] = f"{name} got no response ({str(error) or type(error).__name__})"
             raise
         failures.pop(name, None)
-        if response is not None and (code := next(_list_errors(response.SCHEMA, response), 0)):
+        if response is not None and (code := next(_list_fields("error_code", response.SCHEMA, response), 0)):
             failures[name] = f"{name} returned {_ERROR_NAMES.get(code, code)}"
+            if message := next(_list_fields("error_message", response.SCHEMA, response), ""):
+                failures[name] += f": {message[:MAX_MESSAGE_LENGTH]!r}"
         return response
 
     def send_and_watch(connection: Any, request: Any, expect_response: bool = True) -> Any:
@@ -51,14 +54,14 @@ def trace_failures() -> Iterator[dict[str, str]]:
         AIOKafkaConnection.send = send
 
 
-def _list_errors(schema: Any, value: Any) -> Iterator[int]:
-    """Yield the error codes at every level of a response."""
+def _list_fields(wanted: str, schema: Any, value: Any) -> Iterator[Any]:
+    """Yield the values of a field at every level of a response, unless they are zero or empty."""
     if hasattr(schema, "array_of"):
         for item in value or ():
-            yield from _list_errors(schema.array_of, item)
+            yield from _list_fields(wanted, schema.array_of, item)
     for position, name in enumerate(getattr(schema, "names", ()) if value is not None else ()):
         item = value[position] if isinstance(value, tuple | list) else getattr(value, name, None)
-        if name == "error_code" and item:
+        if name == wanted and item:
             yield item
         else:
-            yield from _list_errors(schema.fields[position], item)
+            yield from _list_fields(wanted, schema.fields[position], item)

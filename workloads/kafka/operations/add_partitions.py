@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from ....harness.api.capabilities import Log
+from ....harness.api.errors import UserError
 from ....harness.api.generators import Context
 from ....harness.api.workload import Completion, Invocation, info, ok
 from ...witnesses import Witnesses
@@ -24,7 +25,7 @@ class PartitionAdder:
     async def add_partitions(self, op: Invocation) -> Completion:
         try:
             await self._log.add_partitions(str(op.key), int(op.value))
-        except PROGRAMMING_ERRORS:
+        except (*PROGRAMMING_ERRORS, UserError):
             raise
         except Exception as error:
             return info(describe_error(error))

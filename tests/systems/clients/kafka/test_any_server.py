@@ -111,6 +111,51 @@ def test_advice_for_a_broker_without_idempotence_works(monkeypatch):
     assert find_errors(CONFIG | {"enable.idempotence": False}) == ["", "", missing]
 
 
+def reject_topics(monkeypatch, name, code):
+    send = AIOKafkaConnection.send
+
+    async def send_and_reject(self, request, expect_response=True):
+        response = await send(self, request, expect_response)
+        if name in type(request).__name__ and "chaos-probe" in repr(response):
+            response.topic_errors = [("chaos-probe", code, "must be 1")]
+        return response
+
+    monkeypatch.setattr(AIOKafkaConnection, "send", send_and_reject)
+
+
+@pytest.mark.long
+def test_rejected_replication_factor_is_quoted(monkeypatch):
+    reject_topics(monkeypatch, "CreateTopics", 38)
+    [error] = find_errors()
+    assert error.startswith("CreateTopics v")
+    assert "INVALID_REPLICATION_FACTOR: 'must be 1'" in error
+    assert "--set replication.factor=3" in error
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_missing_create_partitions_is_named(monkeypatch, is_listed):
+    connect = AIOKafkaConnection.connect
+
+    async def hide_request(self):
+        connected = await connect(self)
+        del self._versions[37]
+        return connected
+
+    async def grow(cluster, _):
+        log = KafkaProtocol().client("log", cluster, PROBE_HOST, CONFIG)
+        await log.create_topic("chaos-probe", partitions=1, replication_factor=1)
+        error = r"CreatePartitions v\d returned UNSUPPORTED" if is_listed else "version of CreatePartitions"
+        with pytest.raises(UserError, match=error):
+            await log.add_partitions("chaos-probe", 2)
+
+    if is_listed:
+        reject_topics(monkeypatch, "CreatePartitions", 35)
+    else:
+        monkeypatch.setattr(AIOKafkaConnection, "connect", hide_request)
+    on_brokers(grow)
+
+
 @pytest.mark.long
 def test_monitors_find_leaders_and_unknown_addresses_are_rejected():
     async def work(cluster, simulated):
