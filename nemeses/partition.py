@@ -22,6 +22,7 @@ from ..harness.api.nemesis_settings import AT_DATA, FLAPPING
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim, Script
+from .cuts import make_network_partition_fault
 from .flapping import draw_flapping_split, suits_flapping
 from .rhythm import choose_weighted_random_value, schedule_episodes
 
@@ -76,6 +77,8 @@ def _iter_network_partition_builders(aim: Aim) -> Iterator[Shape]:
     directed: list[Shape] = [_isolate_from_nodes]
     if aim.has_clients:
         directed += [_block_client_responses, _delay_client_requests]
+    if aim.topology.services:
+        directed.append(_cut_off_service)
     aim.rng.shuffle(directed)
     turns = itertools.cycle(directed)
     if aim.rng.choice((False, False, True)):
@@ -98,6 +101,7 @@ def _choose_shape(aim: Aim) -> Shape:
             (1 if aim.has_multiple_data_nodes else 0, _bridged_halves),
             (2, _cut_links_in_one_direction),
             (1 if aim.has_clients else 0, _isolate_client),
+            (4 if aim.topology.services else 0, _cut_off_service),
         ),
     )
 
@@ -163,6 +167,21 @@ def _isolate_from_replicas(aim: Aim) -> Fault:
     that the leader shrinks its in-sync replica set.
     """
     return _draw_network_partition_fault(aim, aim.choose_selector_for_random_leader(), shape="peers")
+
+
+def _cut_off_service(aim: Aim) -> Fault:
+    """Cut a leader, or every node, off from one service. They keep their peers and their clients."""
+    selector = choose_weighted_random_value(
+        aim.rng, ((3, aim.choose_selector_for_random_leader()), (1, aim.all_data_nodes_selector))
+    )
+    return make_network_partition_fault(
+        selector,
+        0,
+        aim.draw_long_duration_ms(),
+        to=aim.rng.choice(aim.topology.service_names),
+        direction=aim.rng.choice(("both", "both", "in", "out")),
+        how=choose_weighted_random_value(aim.rng, HOW),
+    )
 
 
 def _split_nodes_into_halves(aim: Aim) -> Fault:

@@ -100,6 +100,7 @@ def _draw_link_latency_fault(aim: Aim) -> Fault:
             (3 if aim.has_multiple_data_nodes else 0, aim.all_data_nodes_selector),
             (10 if aim.has_application_under_test else 1 if aim.has_clients else 0, aim.all_clients_selector),
             (1, "one-of(all)"),
+            (3 if aim.topology.services else 0, "one-of(services)"),
         ),
     )
     latency_ms = aim.rng.choice(LATENCIES_MS)

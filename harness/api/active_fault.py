@@ -99,8 +99,9 @@ class FaultContext:
         return bool(self.faults_affecting("down", node)) or node in self._ended
 
     def should_node_be_running(self, node: str) -> bool:
-        """Return True if the node is a cluster member and no fault is keeping it down."""
-        return not self.faults_affecting("down", node) and node in self.cluster.members
+        """Return True if the node is a cluster member or a service, and no fault is keeping it down."""
+        is_needed = node in self.cluster.members or node in self.cluster.topology.service_names
+        return not self.faults_affecting("down", node) and is_needed
 
     def record_caused_exit(self, node: str) -> bool:
         """Return True if an active fault (such as a full disk) explains why the node exited.

@@ -35,3 +35,7 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     volumes: tuple[str, ...] = ()
     """The container paths of named and anonymous volumes, which start with the image's files."""
     hostname: str = ""
+    init_command: tuple[str, ...] = ()
+    """The command of a container that runs first whenever the node's disk is new, with the same volumes."""
+    config_files: Mapping[str, str] = {}
+    """The text of the files to write before each start, by their absolute paths in the container."""

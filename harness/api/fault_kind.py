@@ -188,6 +188,8 @@ class FaultKind:
         found = fault.nodes(fault.scheduled.selector)
         members = fault.cluster.members
         clients = fault.cluster.topology.clients
+        if self.can_target_services:
+            members = (*members, *fault.cluster.topology.service_names)
         if self.aimed_at == "spares":
             return tuple(t for t in found if t not in members and t not in clients)
         return tuple(t for t in found if t in members or (self.aimed_at != "nodes" and t in clients))
@@ -316,6 +318,10 @@ class FaultKind:
     @property
     def can_target_clients(self) -> bool:
         """True if this kind can target client hosts on every backend."""
+        return self.aimed_at in ("processes", "links")
+
+    @property
+    def can_target_services(self) -> bool:
         return self.aimed_at in ("processes", "links")
 
     def get_required_capabilities(self, params: Mapping[str, Any]) -> frozenset[str]:

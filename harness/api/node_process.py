@@ -51,6 +51,9 @@ class NodeFile(msgspec.Struct, frozen=True, kw_only=True):
     """The members of the cluster when this process started, including this node."""
     advanced_ms: float = 0.0
     """How far `advance-time` had moved all wall clocks when this process started."""
+    services: dict[str, tuple[str, int]] = {}
+    """The address at which this node reaches each service."""
+    run_id: str = ""
 
     @property
     def credentials(self) -> Credentials:

@@ -4,6 +4,7 @@ A selector is resolved against the cluster's state when the fault starts. It is 
 
 - a node name, a client host name (`client-0`), `all`, or `spares` (nodes that are not members)
 - a role in the plural: `brokers`, `controllers`, `clients`
+- the name of a service, or `services`
 - a random choice: `random`, `minority`, `majority`, `one-of(SELECTOR)`, `minority(SELECTOR)`,
   `majority(SELECTOR)`
 - a union `SELECTOR+SELECTOR` or a set difference `SELECTOR-SELECTOR`
@@ -50,6 +51,8 @@ FUNCTIONS = (
 """Selector functions that always parse, in addition to those in `Topology.subjects`."""
 PAST_FUNCTIONS = ("previous", "faulty", "healed", "busiest", "most-behind", "former-leader")
 """Selector functions that the fault injector evaluates, for every system."""
+SERVICES = "services"
+RESERVED_WORDS = ("all", "spares", "clients", SERVICES, *_RANDOM_SELECTORS, *FUNCTIONS, *PAST_FUNCTIONS)
 
 
 class Name(msgspec.Struct, frozen=True):
@@ -110,7 +113,8 @@ class _Parser:
         self._names = (
             {"all", "spares", "clients"}
             | {f"{role}s" for role in list_node_roles(topology)}
-            | {node.name for node in topology.nodes}
+            | {node.name for node in topology.servers}
+            | ({SERVICES} if topology.services else set())
             | set(topology.clients)
         )
         self._functions = {*FUNCTIONS, *PAST_FUNCTIONS, *topology.subjects}
@@ -227,7 +231,7 @@ def resolve_selector_to_hosts(
     Raises `UserError` for a function that the system does not support.
     """
     found = set(_evaluate_selector(selector, topology, view, rng))
-    order = [node.name for node in topology.nodes] + list(topology.clients)
+    order = [node.name for node in topology.servers] + list(topology.clients)
     return tuple(name for name in order if name in found)
 
 
@@ -259,7 +263,9 @@ def _list_hosts_matching_name(name: str, topology: Topology) -> Sequence[str]:
         return [node.name for node in topology.nodes if node.spare]
     if name == "clients":
         return topology.clients
-    if name in topology.clients or any(node.name == name for node in topology.nodes):
+    if name == SERVICES and topology.services:
+        return topology.service_names
+    if name in topology.clients or any(node.name == name for node in topology.servers):
         return [name]
     return [node.name for node in topology.founders if f"{node.role}s" == name]
 

@@ -294,6 +294,14 @@ class Installation:
     start_attempts: int = 1
     """How often a node of a new cluster is started if it exits. The verdict mentions each failed start."""
 
+    def describe_services(self) -> tuple[NodeInfo, ...]:
+        """Return the servers that the nodes depend on. They start first, in this order, like a node."""
+        return ()
+
+    def build_ready_command(self, file: NodeFile) -> tuple[Sequence[str], Mapping[str, str]] | None:
+        """Return a command and its variables, which must succeed before a new service counts as ready."""
+        return None
+
     def needs_own_networks(self, topology: Topology) -> bool:
         """Return `own_networks`. Override this if the need depends on the nodes."""
         return self.own_networks

@@ -18,6 +18,8 @@ RELAY = "relay"
 """The role of a proxy between the application and a server outside the cluster, which lets faults affect that
 connection.
 """
+SERVICE = "service"
+"""The role of each of `Topology.services`."""
 OUTPUT_STEP = "program.output.written"
 """The step at which the application has written an output."""
 COMMIT_STEP = "program.offsets.committed"
@@ -35,6 +37,8 @@ class NodeInfo(msgspec.Struct, frozen=True):
     """True if the node is not started with the cluster but can be launched later."""
     ports: dict[str, int] = {}
     """Default numbers of additional ports, by purpose. `port` is the client port."""
+    fixed_ports: tuple[str, ...] = ()
+    """The purposes of the ports that no backend may renumber. That of the client port is empty."""
 
 
 class Topology(msgspec.Struct, frozen=True):
@@ -68,6 +72,19 @@ class Topology(msgspec.Struct, frozen=True):
     """The optional kinds of fault of a nemesis that this run leaves out, so that it can draw others."""
     is_durable: bool = False
     """For a nemesis: True if the cluster must survive the loss of power at any number of nodes."""
+    services: tuple[NodeInfo, ...] = ()
+    """The servers that the nodes depend on, such as an object store. They are not under test, and no
+    selector matches them but their names and `services`.
+    """
+
+    @property
+    def service_names(self) -> tuple[str, ...]:
+        return tuple(service.name for service in self.services)
+
+    @property
+    def servers(self) -> tuple[NodeInfo, ...]:
+        """The nodes and the services."""
+        return (*self.nodes, *self.services)
 
     @property
     def logs(self) -> tuple[ReplicatedLog, ...]:
@@ -105,7 +122,7 @@ class Topology(msgspec.Struct, frozen=True):
         return (*self.clients, *(node.name for node in self.founders if node.role == PROGRAM))
 
     def get_node(self, name: str) -> NodeInfo:
-        for node in self.nodes:
+        for node in self.servers:
             if node.name == name:
                 return node
         raise KeyError(name)
@@ -135,12 +152,12 @@ def get_network_links_of_nodes(
     """Return the network links of the target nodes in the given `direction`: `both`, `out` or `in`, as
     seen from the targets.
 
-    A node has links to all other nodes and to client hosts. A client host has links to all nodes.
+    A node has links to all other nodes, client hosts and services. Those have links to all nodes.
     """
     nodes = [node.name for node in topology.founders]
     links: list[Link] = []
     for target in targets:
-        others = [*nodes, *topology.clients] if target in nodes else nodes
+        others = [*nodes, *topology.clients, *topology.service_names] if target in nodes else nodes
         links += get_network_links_between_hosts([target], others, direction)
     return tuple(dict.fromkeys(links))
 

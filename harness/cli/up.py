@@ -60,7 +60,9 @@ def command(
     )
     given = {**loaded.playground, **chosen}
     config = dict(resolve_settings([*loaded.settings, *SETTINGS, *LocalBackend.settings], given))
-    topology = Topology(nodes=loaded.nodes(nodes, config), clients=(CLIENT,))
+    topology = Topology(
+        nodes=loaded.nodes(nodes, config), clients=(CLIENT,), services=loaded.describe_services()
+    )
     loaded.validate(topology, config)
     if config.get(AUTH.name) == REQUIRED and not os.environ.get(PASSWORD_VARIABLE):
         raise UserError(

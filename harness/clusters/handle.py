@@ -6,7 +6,7 @@ import asyncio
 import signal
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +14,7 @@ from ..api.cluster import Evidence
 from ..api.failures import NodeExit
 from ..api.node import Address, NodeEvent
 from ..api.node_process import NodeFile
-from ..api.topology import NodeInfo
+from ..api.topology import SERVICE, NodeInfo
 from ..nodes import control, faketime
 from ..nodes.cpu_time import ThreadTimes
 from ..nodes.node_file import encode_node_environment_file, secret_variables
@@ -54,7 +54,7 @@ class NodeHandle(ABC):
         """Persistent control state that is sent to every new process of this node."""
 
     def __str__(self) -> str:
-        return f"node {self.name}"
+        return f"{SERVICE if self.info.role == SERVICE else 'node'} {self.name}"
 
     def get_listen_address(self, use: str) -> Address:
         """Return the address on which the node listens for one of its ports. `use` is the name of the
@@ -149,6 +149,10 @@ class NodeHandle(ABC):
         return {}
 
     # ── the machine ──────────────────────────────────────────────────────────────────────────────────
+
+    async def run_command(self, command: Sequence[str], variables: Mapping[str, str]) -> tuple[int, bytes]:
+        """Run a command beside the node's process, and return its exit code and its output."""
+        raise NotImplementedError(f"{type(self).__name__}.run_command is not implemented")
 
     @abstractmethod
     async def ask(self, verb: str, **parameters: Any) -> Any:

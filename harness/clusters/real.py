@@ -18,7 +18,7 @@ from ..api.cluster import ClientFactory, Cluster, CutMode, Evidence, LinkQuality
 from ..api.credentials import Credentials, generate_secrets
 from ..api.data_files import DataFiles
 from ..api.deadlines import cancel_and_await_tasks
-from ..api.disk_settings import DISK_FLUSH_SETUP, DISK_IMAGE
+from ..api.disk_settings import DISK_FLUSH_SETUP, DISK_IMAGE, DISK_LAYER
 from ..api.errors import UserError
 from ..api.failures import NodeExit
 from ..api.node import Address, NodeEvent
@@ -46,7 +46,7 @@ from .network import Network
 from .node_events import NodeEventMonitor
 from .open_files import raise_open_file_limit
 from .remote_data_files import RemoteDataFiles
-from .run_id import new_run_id
+from .run_id import get_short_run_id, new_run_id
 from .stored_secrets import erase_credentials
 
 T = TypeVar("T")
@@ -59,6 +59,8 @@ CLIENT_LAG_S = 0.25
 READY_MS = 60_000
 LAST_LOG_LINES = 8
 START_BACKOFF_S = 0.5
+SERVICE_SETTINGS = dict.fromkeys((DISK_IMAGE.name, DISK_LAYER.name, faketime.SETTING.name), False)
+"""No fault reaches the disk or the clock of a service."""
 PORT_IN_USE_MESSAGE = "address already in use"
 """The operating system's error text for a port that is in use, as it appears in node logs."""
 
@@ -138,7 +140,9 @@ class RealCluster(Generic[Node]):
         """Maps each member's name to whether it is a founder."""
         self._files: dict[str, NodeFile] = {}
         """Maps each node's name to the configuration that it was last started with."""
-        self._of_node: dict[str, dict[str, Any]] = {}
+        self._of_node: dict[str, dict[str, Any]] = {
+            name: {**SERVICE_SETTINGS} for name in topology.service_names
+        }
         """Maps a node's name to its setting overrides."""
         self._images: dict[str, ImageDisk | LayerDisk] = {}
         """The disks of the nodes that keep their data on an image or on the disk layer."""
@@ -243,6 +247,7 @@ class RealCluster(Generic[Node]):
 
         Raises `UserError` on failure.
         """
+        nodes = [name for name in nodes if name not in self.topology.service_names]
         if uses_disk_layer(self._system, self._config):
             for name in nodes:
                 where = name, self._folder / "nodes" / name, self.run_id, self._start_ns, self._seed
@@ -280,6 +285,8 @@ class RealCluster(Generic[Node]):
                 loop.route = self._network.route
                 loop.create_direct_socket = self._network.create_direct_socket
             self._news.start_polling()
+            for name in self.topology.service_names:
+                await self._start_service(name)
             in_order = self._system.starts_in_order
             for group in [(name,) for name in self.members] if in_order else [self.members]:
                 await await_all_then_raise_first_error(self._start_node(name) for name in group)
@@ -291,6 +298,24 @@ class RealCluster(Generic[Node]):
         await self.flush_disks()
         if faketime.is_faketime_enabled(self._system, self._config):
             await faketime.verify_libfaketime_affects_nodes(self._system, self, self.members)
+
+    async def _start_service(self, name: str) -> None:
+        service = self._nodes[name]
+        await self._start_node(name)
+        if not await self._wait_for_first_start(name):
+            raise await self._build_start_error(service)
+        if (command := self._system.build_ready_command(self._files[name])) is None:
+            return
+        outcome = "has not returned"
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self._ready_s):
+                while await self._wait_for_first_start(name):
+                    code, output = await service.run_command(*command)
+                    if code == 0:
+                        return
+                    outcome = f"exits with code {code}: {output.decode(errors='replace').strip()[-500:]}"
+                    await asyncio.sleep(START_BACKOFF_S)
+        raise UserError(f"{service} was not ready after {self._ready_s:g} s: its ready_command {outcome}")
 
     async def _wait_for_first_start(self, name: str) -> bool:
         node = self._nodes[name]
@@ -358,24 +383,30 @@ class RealCluster(Generic[Node]):
             events=f"{node.home}/events.jsonl",
             start_ns=self._start_ns + node.clock_ahead_ns,
             seed=self._seed,
-            founder=self._members[name],
+            founder=name in self.topology.service_names or self._members[name],
             members=self.members,
             advanced_ms=self._advanced_ms,
+            services={each: self._get_peer_address(name, each, "") for each in self.topology.service_names},
+            run_id=get_short_run_id(self.run_id),
         )
         await node.start(self._files[name])
         self._news.set_expected_running(name, up=True)
 
     def _node_addresses(self, node: Node, use: str) -> Port:
-        dialled = self._network.dialled
+        services = self.topology.service_names
+        peers = [node.name] if node.name in services else [n for n in self._nodes if n not in services]
         return Port(
             listen=node.get_listen_address(use),
             advertised=node.get_reachable_address(use),
             peers={
-                peer.name: dialled.get((node.name, peer.name, use), peer.get_listen_address(use))
-                for peer in self._nodes.values()
-                if use in peer.ports
+                peer: self._get_peer_address(node.name, peer, use)
+                for peer in peers
+                if use in self._nodes[peer].ports
             },
         )
+
+    def _get_peer_address(self, source: str, target: str, use: str) -> Address:
+        return self._network.dialled.get((source, target, use), self._nodes[target].get_listen_address(use))
 
     async def stop(self) -> None:
         """Kill the clients, stop the nodes gracefully, and release the cluster's resources."""
@@ -385,7 +416,11 @@ class RealCluster(Generic[Node]):
         self._news.close()
         self._log_times.stop()
         try:
-            await await_all_then_raise_first_error(node.stop() for node in self._nodes.values())
+            # A node may need its services in order to shut down.
+            for group in (self.topology.nodes, self.topology.services):
+                await await_all_then_raise_first_error(
+                    self._nodes[each.name].stop() for each in group if each.name in self._nodes
+                )
         finally:
             await self._release_resources()
 
@@ -537,7 +572,7 @@ class RealCluster(Generic[Node]):
 
     async def advance_time(self, by_ms: float) -> Evidence:
         self._advanced_ms += by_ms
-        updates = [asyncio.ensure_future(self._update_clock(name)) for name in self._nodes]
+        updates = [asyncio.ensure_future(self._update_clock(node.name)) for node in self.topology.nodes]
         # The servers go first, because they may reject timestamps from the future.
         await asyncio.wait(updates, timeout=CLIENT_LAG_S)
         client_clock.advance(by_ms)

@@ -15,7 +15,7 @@ import msgspec
 from ..api.durations import draw_log_uniform
 from ..api.schedule import Fault
 from ..api.selectors import list_node_roles
-from ..api.topology import PROGRAM, Topology
+from ..api.topology import PROGRAM, SERVICE, Topology
 
 FAULT_KINDS = ("partition", "slow", "kill", "pause", "stop", "crash-at", "slow-disk", "power")
 CLIENT = "client"
@@ -98,7 +98,8 @@ def list_actions(topology: Topology, kinds: Collection[str], seed: int) -> list[
     """
     hosts = group_hosts_by_role(topology)
     servers = {role: names for role, names in hosts.items() if role not in (PROGRAM, CLIENT)}
-    actions = [*_list_link_actions(hosts, servers), *_list_process_actions(hosts, servers)]
+    ends = hosts | ({SERVICE: list(topology.service_names)} if topology.services else {})
+    actions = [*_list_link_actions(ends, servers), *_list_process_actions(hosts, servers)]
     for role, names in servers.items():
         victim = [names[seed % len(names)]]
         actions.append(

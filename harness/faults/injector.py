@@ -58,7 +58,10 @@ def validate_fault_definition(fault: Fault, topology: Topology, view: ClusterVie
         validate_condition(condition, topology)
     view = ViewWithoutPast(view)
     for selector in _list_selectors(fault):
-        resolve_selector_to_hosts(parse_node_selector(selector, topology), topology, view, random.Random(0))
+        parsed = parse_node_selector(selector, topology)
+        hosts = resolve_selector_to_hosts(parsed, topology, view, random.Random(0))
+        if not kind.can_target_services and not set(hosts).isdisjoint(topology.service_names):
+            raise UserError("a service can only be killed, paused, cut off or slowed: select nodes")
 
 
 def find_subjects(schedule: Schedule, topology: Topology) -> frozenset[str]:

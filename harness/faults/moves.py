@@ -43,7 +43,7 @@ class Way(NamedTuple):
 
     kind: str
     weight: float
-    others: Literal["", "replicas", "leader", "controllers"] = ""
+    others: Literal["", "replicas", "leader", "controllers", "services"] = ""
 
 
 KILL = Way("kill", 3)
@@ -58,6 +58,8 @@ WAYS = (
     REPLICA_CUT,
     Way("partition", 1, "leader"),
     Way("slow", 1, "replicas"),
+    Way("partition", 2, "services"),
+    Way("slow", 1, "services"),
 )
 KINDS = frozenset(way.kind for way in WAYS)
 
@@ -178,6 +180,7 @@ class _Builder:
             "replicas": self._replicas > 1,
             "leader": self._replicas > 2,
             "controllers": self._controllers is not None and bool(topology.with_role("controller")),
+            "services": bool(topology.services),
         }
         self._ways = [
             way for way in WAYS if way.kind in kinds and (possible[way.others] or not _is_on_links(way))
@@ -357,6 +360,7 @@ class _Builder:
             else self._servers,
             "leader": log.leader if log else f"one-of({self._servers}-faulty)",
             "controllers": "controllers",
+            "services": "one-of(services)",
         }[way.others]
         params: dict[str, Any] = {"to": others} if others else {}
         if way.kind == "slow":

@@ -5,9 +5,8 @@ from __future__ import annotations
 import ast
 import os
 import re
-import symtable
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from types import ModuleType
@@ -21,6 +20,7 @@ from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_
 from ...api.settings import Scope, Setting, Value
 from ...files.text import read_text
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source
+from .own_names import find_own_names
 from .toml_file import mask_secrets_in_description, read_description, replace_embedded_driver
 
 FUNCTIONS: Mapping[str, tuple[str, ...]] = {
@@ -64,10 +64,6 @@ PREREQUISITES = {
 """Maps each dependent capability to the capability that it requires."""
 EXTRA_WORKLOAD_FUNCTIONS = {"kv-delete": "delete", "kv-delete-once": "delete"}
 """The extra function that a workload needs in addition to its capabilities."""
-NEW_NAMES = frozenset(
-    {"environment", "init_command", "protocol", "ready_seconds", "start_in_order", "unprivileged"}
-)
-"""The names that an adapter of release 0.10 could use for anything, except `environment` in containers."""
 PROBE = "chaos-probe"
 """The key that the harness writes and reads to check the cluster's health."""
 server = Scope("server")
@@ -93,7 +89,13 @@ class Adapter(msgspec.Struct, frozen=True):
     folder: Path
     module: ModuleType
     own_names: frozenset[str] = frozenset()
-    """Those of `NEW_NAMES` that the file uses for its own purposes, and that `get` therefore ignores."""
+    """The keys that the file uses for its own purposes, and that `get` therefore ignores."""
+    service: str = ""
+    """The name of the service that this part of the file defines, if any."""
+
+    def locate(self, key: str) -> str:
+        """Return the place of a key, for the start of an error message."""
+        return f"{self.path}: services.{self.service}.{key}" if self.service else f"{self.path}: {key}"
 
     @property
     def name(self) -> str:
@@ -238,25 +240,11 @@ def _load_adapter_cached(path: Path, version: tuple[int, int]) -> Adapter:
             f"{error}: the file was run as Python. If it is TOML, name it {path.stem}.toml"
         ) from None
     adapter = Adapter(path, folder, module)
-    adapter = msgspec.structs.replace(adapter, own_names=_find_own_names(adapter, text))
+    if adapter.capabilities:  # Every adapter of release 0.10 has its own clients.
+        adapter = msgspec.structs.replace(adapter, own_names=find_own_names(module, text))
     _require_functions(adapter)
     _require_return_values(ast.parse(text), path)
     return adapter
-
-
-def _find_own_names(adapter: Adapter, text: str) -> frozenset[str]:
-    """Return the new names that the functions of a file with its own clients read."""
-    if not adapter.capabilities:
-        return frozenset()
-    names = NEW_NAMES - {"environment"} if adapter.uses_containers else NEW_NAMES
-    used = _list_used_globals(symtable.symtable(text, str(adapter.path), "exec"))
-    return names.intersection(used, vars(adapter.module))
-
-
-def _list_used_globals(scope: symtable.SymbolTable) -> Iterator[str]:
-    for inner in scope.get_children():
-        yield from (each.get_name() for each in inner.get_symbols() if each.is_global())
-        yield from _list_used_globals(inner)
 
 
 def _locate_original(copy: Path, text: str, recorded: Path) -> Path:
@@ -449,7 +437,7 @@ def fill_command_placeholders(
         return command.format(**places)
     except KeyError as error:
         raise UserError(
-            f"{adapter.path}: {where}: {make_unknown_name_error('placeholder', f'{error.args[0]}', places)}"
+            f"{adapter.locate(where)}: {make_unknown_name_error('placeholder', f'{error.args[0]}', places)}"
         ) from None
-    except (ValueError, IndexError, AttributeError) as error:
-        raise UserError(f"{adapter.path}: {where}: {error}: write {{{{ and }}}} for literal braces") from None
+    except (ValueError, IndexError, AttributeError, TypeError) as error:
+        raise UserError(f"{adapter.locate(where)}: {error}: write {{{{ and }}}} for literal braces") from None

@@ -17,12 +17,13 @@ from ...api.topology import NodeInfo
 from .adapter import Adapter
 from .compose import Service, read_compose_services
 from .compose_variables import MACHINE_VARIABLES, find_referenced_variables
-from .node import expand_environment, expand_start_command
+from .node import INIT, expand_config_files, expand_environment, expand_start_command
 from .node_info import StartingNode
+from .ports import PORT, describe_host, read_client_port
+from .services import get_host_adapter, read_services
 
 ROLE, BESIDE = "node", "helper"
 """The roles of the nodes that clients connect to, and of all other services."""
-PORT = 7_000
 
 
 def load_compose_services(adapter: Adapter) -> tuple[Service, ...]:
@@ -71,17 +72,20 @@ def build_node_definitions(
     """Return the node definitions for an adapter: `count` nodes, or one node per service if the adapter
     uses a Compose file. Raises `UserError` for an invalid port or service name.
     """
-    port = adapter.get("port")
-    if port is not None and not (isinstance(port, int) and 0 < port < 65_536):
-        raise UserError(f"{adapter.path}: port: expected a number up to 65535 as the TCP port, got {port!r}")
+    port = read_client_port(adapter)
     found = load_compose_services(adapter)
     if not found:
         return tuple(
-            NodeInfo(f"n{i + 1}", role, i + 1, port or usual_port, ports=dict(ports)) for i in range(count)
+            describe_host(adapter, f"n{i + 1}", role, i + 1, ports, usual_port) for i in range(count)
         )
     names = [service.name for service in found]
     asked = adapter.get("services", names)
     for name in asked:
+        if name not in names and isinstance(asked, Mapping):
+            raise UserError(
+                f"{adapter.path}: services: define {name} in the Compose file, "
+                "and list here only the services that clients connect to"
+            )
         if name not in names:
             raise UserError(
                 f"{adapter.path}: services: {make_unknown_name_error('service', str(name), names)}"
@@ -107,21 +111,28 @@ def list_container_images(adapter: Adapter) -> Sequence[Image]:
         return ()
     if not isinstance(image, str) or not image.strip():
         raise UserError(f"{adapter.path}: image: expected the name of a container image, got {image!r}")
-    return (Image(image),)
+    names = (image, *(service.get("image") for service in read_services(adapter).values()))
+    return tuple(map(Image, dict.fromkeys(names)))
 
 
 def get_container_template(adapter: Adapter, node: str) -> Container:
     for service in load_compose_services(adapter):
         if service.name == node:
             return service.container
-    return Container(image=list_container_images(adapter)[0])
+    return Container(image=list_container_images(get_host_adapter(adapter, node))[0])
 
 
 def configure_container(adapter: Adapter, node: StartingNode) -> Container:
     """Return a node's container with the placeholders in its command and environment filled in. Raises
     `UserError` if they are invalid.
     """
+    adapter = get_host_adapter(adapter, node.name)
     made = get_container_template(adapter, node.name)
+    made = msgspec.structs.replace(
+        made,
+        init_command=tuple(expand_start_command(adapter, node, INIT)) if adapter.get(INIT) else (),
+        config_files=expand_config_files(adapter, node),
+    )
     if adapter.get("compose") is not None:
         return made
     environment = adapter.get("environment", {})

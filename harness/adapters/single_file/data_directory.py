@@ -1,9 +1,9 @@
-"""Runs an adapter's `init_command` once for each new data directory."""
+"""Prepares a data directory: writes an adapter's `config_files`, and runs its `init_command` once."""
 
 from __future__ import annotations
 
 import shutil
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from ...api.errors import UserError
@@ -30,6 +30,14 @@ def initialize(file: NodeFile, command: Sequence[str]) -> None:
     if code := start_command(command, cwd=file.data).wait():
         raise UserError(f"init_command exited with code {code}")
     _get_marker(file).unlink()
+
+
+def write_config_files(files: Mapping[str, str]) -> None:
+    for name, text in files.items():
+        path = Path(name)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)  # Do not write through a link that the server has made.
+        path.write_text(text, encoding="utf-8")
 
 
 def _get_marker(file: NodeFile) -> Path:

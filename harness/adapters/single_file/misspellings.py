@@ -18,7 +18,7 @@ OPTIONAL_FUNCTIONS = """
 VARIABLES = """
     admin_actions compose environment exits_when_removed failover image intentional_exits port ports promise
     server_version services settings start stress_settings survives_disk_loss survives_minority syncs_writes
-    watch_deletes init_command protocol ready_seconds start_in_order unprivileged
+    watch_deletes init_command protocol ready_seconds start_in_order unprivileged config_files fixed_ports
 """
 NAMES = frozenset(
     {
@@ -43,8 +43,8 @@ def list_misspellings(adapter: Adapter) -> Iterator[str]:
         return
     for name in sorted(adapter.own_names):
         yield (
-            f"{adapter.path.name}: chaos ignores {name}, because the file's functions use it: "
-            "if it is meant for chaos, let them use another name"
+            f"{adapter.path.name}: chaos ignores {name}, because the file reads or imports it, or gives it "
+            "another form than the manual: if it is meant for chaos, only assign it"
         )
     tree = ast.parse(adapter.path.read_text(errors="replace"))
     used = {

@@ -23,11 +23,14 @@ from ...files.first_error import WRAPPER_FAILED
 from ...nodes.external import run_external_node
 from ...nodes.server_user import wrap_server_command
 from .adapter import Adapter, fill_command_placeholders, load_adapter, to_adapter_error
-from .data_directory import begin_initialization, initialize
+from .data_directory import begin_initialization, initialize, write_config_files
 from .node_info import Node, StartingNode
+from .ports import CLIENT_PORT, read_fixed_ports
+from .services import get_host_adapter
 from .threads import DedicatedThread
 
 INIT = "init_command"
+READY_COMMAND = "ready_command"
 LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
 """The values of `role(node)` that identify a leader."""
 
@@ -53,7 +56,7 @@ class AdapterNode:
         """Create a node from an adapter file. `reached` is the address at which to query the node's role,
         if that differs from the address that the node listens on.
         """
-        self._adapter = adapter
+        adapter = self._adapter = get_host_adapter(adapter, file.name)
         self.starting = build_start_function_argument(adapter, file)
         self._node = Node(file.name, *(reached or file.listen), self.starting.settings)
         self._thread = DedicatedThread(f"role of {file.name}")
@@ -77,14 +80,17 @@ class AdapterNode:
     def prepare(self) -> Sequence[str]:
         adapter = self._adapter
         is_new = adapter.get(INIT) is not None and begin_initialization(self._file)
+        write_config_files(expand_config_files(adapter, self.starting))
         command = build_start_command(adapter, self.starting)
         # This process is the node's supervisor, whose environment both commands inherit.
         os.environ.update(expand_environment(adapter, self.starting))
         if is_new:
-            init = build_start_command(adapter, self.starting, INIT)
-            is_wrapped = adapter.get("unprivileged") is True
-            initialize(self._file, wrap_server_command(self._file, init) if is_wrapped else init)
-        return command
+            initialize(self._file, self._drop_root(build_start_command(adapter, self.starting, INIT)))
+        return self._drop_root(command)
+
+    def _drop_root(self, command: list[str]) -> list[str]:
+        is_asked = self._adapter.get("unprivileged") is True and "setpriv" not in command
+        return wrap_server_command(self._file, command) if is_asked else command
 
     async def look(self) -> Event | Sequence[Event] | None:
         if self._monitor is not None:
@@ -123,6 +129,8 @@ def build_start_function_argument(adapter: Adapter, file: NodeFile) -> StartingN
         ports={name: one.listen[1] for name, one in file.ports.items()},
         ports_of={name: _format_member_addresses(file, one.peers) for name, one in file.ports.items()},
         joining=not file.founder,
+        services={name: Node(name, *address) for name, address in file.services.items()},
+        run_id=file.run_id,
     )
 
 
@@ -131,26 +139,29 @@ def build_start_command(adapter: Adapter, node: StartingNode, key: str = "start"
     not use the node's port.
     """
     words = expand_start_command(adapter, node, key)
+    files = expand_config_files(adapter, node)
+    words = [path if (path := f"{node.data}/{word}") in files else word for word in words]
     # Resolve files next to the adapter, independently of the working directory.
     # Unlike `Path.is_file`, `isfile` accepts a word that is too long for a file name, such as a script.
     words = [str(path) if os.path.isfile(path := adapter.folder / word) else word for word in words]  # noqa: PTH113
     if shutil.which(words[0]) is None and Path(words[0]).is_file():
         name = Path(words[0]).name
         raise UserError(
-            f"{adapter.path}: {key}: {name} is not executable: run `chmod +x {shlex.quote(words[0])}`, "
+            f"{adapter.locate(key)}: {name} is not executable: run `chmod +x {shlex.quote(words[0])}`, "
             f"or name its interpreter, as in python3 {name}"
         )
     if shutil.which(words[0]) is None:
         raise UserError(
-            f"{adapter.path}: {key}: executable '{words[0]}' was not found on the PATH or next to the "
+            f"{adapter.locate(key)}: executable '{words[0]}' was not found on the PATH or next to the "
             "adapter file: install it, or give its path"
         )
-    told = [*words, *expand_environment(adapter, node).values()]
+    told = [*words, *expand_environment(adapter, node).values(), *files.values()]
     # A function or an `init_command` may write the address to a file.
     is_hidden = callable(adapter.get(key)) or adapter.get(INIT) is not None
-    if not is_hidden and not any(str(node.port) in word for word in told):
+    needs_port = key == "start" and CLIENT_PORT not in read_fixed_ports(adapter)
+    if needs_port and not is_hidden and not any(str(node.port) in word for word in told):
         raise UserError(
-            f"{adapter.path}: {key}: the command does not tell the node where to listen: "
+            f"{adapter.locate(key)}: the command does not tell the node where to listen: "
             "put {address}, or {port}, into the command line"
         )
     return words
@@ -170,17 +181,17 @@ def expand_start_command(adapter: Adapter, node: StartingNode, key: str = "start
         return [
             fill_command_placeholders(adapter, str(word), node.placeholder_values(), key) for word in start
         ]
-    if isinstance(start, str):
+    if isinstance(start, str) and (start.strip() or adapter.uses_containers):
         try:
             return [
                 fill_command_placeholders(adapter, word, node.placeholder_values(), key)
                 for word in shlex.split(start)
             ]
         except ValueError as error:
-            raise UserError(f"{adapter.path}: {key}: {error}: {start}") from None
-    if isinstance(start, Sequence) and start:
+            raise UserError(f"{adapter.locate(key)}: {error}: {start}") from None
+    if isinstance(start, Sequence) and not isinstance(start, str) and start:
         return [str(word) for word in start]
-    raise UserError(f"{adapter.path}: {key}: expected a command line, got {start!r}")
+    raise UserError(f"{adapter.locate(key)}: expected a command line, got {start!r}")
 
 
 def expand_environment(adapter: Adapter, node: StartingNode) -> dict[str, str]:
@@ -192,9 +203,26 @@ def expand_environment(adapter: Adapter, node: StartingNode) -> dict[str, str]:
     }
 
 
+def expand_config_files(adapter: Adapter, node: StartingNode) -> dict[str, str]:
+    """Return the text of the adapter's `config_files` by absolute path. Raises `UserError`."""
+    given = adapter.get("config_files", {})
+    where = adapter.locate("config_files")
+    if not isinstance(given, Mapping) or not all(isinstance(text, str) for text in given.values()):
+        raise UserError(f"{where}: expected a table of file names and their text")
+    files = {}
+    for name, text in given.items():
+        path = Path(name)
+        if not path.name or ".." in path.parts or (path.is_absolute() and not adapter.uses_containers):
+            raise UserError(f"{where}: expected the name of a file in the data directory, got {name!r}")
+        files[str(node.data / path)] = fill_command_placeholders(
+            adapter, text, node.placeholder_values(), f"config_files: {name}"
+        )
+    return files
+
+
 def _format_member_addresses(file: NodeFile, peers: Mapping[str, tuple[str, int]]) -> dict[str, str]:
     members = [node.name for node in file.topology.founders] if file.founder else file.members
-    return {name: f"{host}:{port}" for name, (host, port) in peers.items() if name in members}
+    return {name: f"{host}:{port}" for name, (host, port) in peers.items() if name in (*members, file.name)}
 
 
 if __name__ == "__main__":
@@ -202,8 +230,6 @@ if __name__ == "__main__":
         adapter = load_adapter(Path(sys.argv.pop(1)))
         if is_toml_system(adapter.path) and adapter.get("embedded"):
             adapter = adapter.with_embedded_driver(sys.argv.pop(1))
-        run_external_node(
-            lambda file: AdapterNode(adapter, file), unprivileged=adapter.get("unprivileged") is True
-        )
+        run_external_node(lambda file: AdapterNode(adapter, file))
     except UserError as error:
         sys.exit(f"{WRAPPER_FAILED}{error}")

@@ -8,6 +8,20 @@ from typing import Any
 
 import msgspec
 
+PLACEHOLDERS = (
+    "name",
+    "id",
+    "host",
+    "port",
+    "address",
+    "advertised",
+    "data",
+    "peers",
+    "others",
+    "members",
+    "run_id",
+)
+"""The placeholders that every adapter has."""
 _FIELD = re.compile(r"\b(NAME|ID|ADDRESS|HOST|PORT)\b")
 
 
@@ -47,6 +61,10 @@ class StartingNode(Node, frozen=True, kw_only=True):
     """The additional ports of all nodes: port name -> node name -> address."""
     joining: bool = False
     """True if a membership change added this node to the running cluster."""
+    services: Mapping[str, Node] = {}
+    """Where this node reaches each of the adapter's `services`."""
+    run_id: str = ""
+    """A name that all nodes of this cluster share, and that no other run has."""
 
     @property
     def peers(self) -> list[str]:
@@ -73,12 +91,14 @@ class StartingNode(Node, frozen=True, kw_only=True):
             found[name] = port
             found[f"{name}_members"] = Members(self.ports_of[name])
         # These came later, so a setting with the same name keeps its meaning.
-        advertised = {
+        advertised = {"advertised": self.advertised} | {
             f"{name}_advertised": members[self.name]
             for name, members in self.ports_of.items()
             if self.name in members
         }
-        return {**advertised, **self.settings, **found}
+        for name, address in list(advertised.items()):
+            advertised[f"{name}_host"], _, advertised[f"{name}_port"] = address.rpartition(":")
+        return {"run_id": self.run_id, **self.services, **advertised, **self.settings, **found}
 
 
 class Members(str):

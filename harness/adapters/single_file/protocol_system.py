@@ -86,7 +86,7 @@ class ProtocolSystem(SingleFileSystem):
     @property
     def is_standalone(self) -> bool:
         """True if nothing in the file can tell a node about the others."""
-        given = [self.adapter.get(key) for key in ("start", INIT, "environment", "form")]
+        given = [self.adapter.get(key) for key in ("start", INIT, "environment", "config_files", "form")]
         return not (
             self.adapter.get("compose")
             or any(map(callable, given))

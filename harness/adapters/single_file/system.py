@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
@@ -25,7 +24,7 @@ from ...api.settings import Scope
 from ...api.spec import Spec
 from ...api.storage_checks import ReplicaDigest
 from ...api.system import Change, ClusterView
-from ...api.topology import NodeInfo, Topology, make_client_host_names
+from ...api.topology import SERVICE, NodeInfo, Topology, make_client_host_names
 from ...api.wire_protocol import Claim
 from ...nodes.faketime import SETTING as FAKETIME
 from ..external_system import POLL_S, ExternalSystem
@@ -35,13 +34,22 @@ from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
 from .client import create_client, list_client_facing_nodes
 from .cluster_formation import form_cluster
-from .containers import PORT
 from .diagnostics import iter_adapter_bug_hints, iter_suggestions_for_next_run, iter_untested_failover_hints
 from .membership import change_membership, list_supported_changes
 from .misspellings import list_misspellings
-from .node import INIT, AdapterNode, RoleReported, build_start_command
-from .node_info import StartingNode
+from .node import (
+    READY_COMMAND,
+    AdapterNode,
+    RoleReported,
+    build_start_command,
+    build_start_function_argument,
+    expand_environment,
+    expand_start_command,
+)
 from .node_observations import ClientObservations
+from .ports import PORT, describe_host, read_extra_ports
+from .services import read_services
+from .trial_start import check_commands
 from .view import AdapterClusterView
 
 ANSWER_S = 2.0
@@ -128,8 +136,22 @@ class SingleFileSystem(ExternalSystem):
         return ("-m", "chaos_harness.harness.adapters.single_file.node", str(self.adapter.path))
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
-        ports = {name: PORT + 1 + place for place, name in enumerate(self.adapter.get("ports", ()))}
+        ports = read_extra_ports(self.adapter)
         return containers.build_node_definitions(self.adapter, count, ports, self._role, self._usual_port)
+
+    def describe_services(self) -> tuple[NodeInfo, ...]:
+        return tuple(
+            describe_host(each, name, SERVICE, 1, read_extra_ports(each))
+            for name, each in read_services(self.adapter).items()
+        )
+
+    def build_ready_command(self, file: NodeFile) -> tuple[Sequence[str], Mapping[str, str]] | None:
+        service = read_services(self.adapter)[file.name]
+        if service.get(READY_COMMAND) is None:
+            return None
+        node = build_start_function_argument(service, file)
+        build = expand_start_command if service.uses_containers else build_start_command
+        return build(service, node, READY_COMMAND), expand_environment(service, node)
 
     @property
     def images(self) -> Sequence[Image]:
@@ -145,34 +167,8 @@ class SingleFileSystem(ExternalSystem):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         """Check the start command before any node is started."""
         self._config = config
-        members = {node.name: f"127.0.0.1:{PORT + node.id}" for node in topology.nodes}
-        node = topology.nodes[0]
-        # `start(node)` may write or delete files in its data directory.
-        with tempfile.TemporaryDirectory(prefix="chaos-trial-") as scratch:
-            data = Path(scratch, "data")
-            data.mkdir()
-            trial = StartingNode(
-                name=node.name,
-                host="127.0.0.1",
-                port=PORT + node.id,
-                settings={setting.name: config[setting.name] for setting in self.adapter.settings},
-                id=node.id,
-                data=str(data),
-                advertised=members[node.name],
-                members=members,
-                ports=node.ports,
-                ports_of=dict.fromkeys(node.ports, members),
-            )
-            if self.adapter.uses_containers:
-                if self.adapter.get(INIT) is not None:
-                    raise UserError(
-                        f"{self.adapter.path}: {INIT} does not run in containers: use the image's entry point"
-                    )
-                containers.configure_container(self.adapter, trial)
-            else:
-                build_start_command(self.adapter, trial)
-                if self.adapter.get(INIT) is not None:
-                    build_start_command(self.adapter, trial, INIT)
+        for host in (*topology.services, topology.nodes[0]):
+            check_commands(self.adapter, host, topology, config)
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         return {"leader": (self.name,)}
@@ -306,7 +302,8 @@ class SingleFileSystem(ExternalSystem):
                     await form_cluster(self.adapter, cluster, HOST)
                     self.lacking = NO_ANSWER
                 while not await self.is_healthy(cluster):
-                    if down := [name for name in cluster.members if not cluster.running(name)]:
+                    needed = (*cluster.topology.service_names, *cluster.members)
+                    if down := [name for name in needed if not cluster.running(name)]:
                         await self._start_again(cluster, down[0])
                     await asyncio.sleep(POLL_S)
         except TimeoutError:

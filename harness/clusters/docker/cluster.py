@@ -84,7 +84,9 @@ class DockerCluster(RealCluster[DockerNode]):
         self._client = client
         self._watchdog = UndoWatchdog()
         self._image = image
-        self._containers = {info.name: system.get_container(info) for info in topology.nodes if system.images}
+        self._containers = {
+            info.name: system.get_container(info) for info in topology.servers if system.images
+        }
         self._copies = BindMountCopies(self._containers, folder)
 
     async def _create_nodes_and_links(self) -> None:
@@ -96,7 +98,7 @@ class DockerCluster(RealCluster[DockerNode]):
         )
         with convert_docker_errors("create the private network"):
             network = await asyncio.to_thread(self._create_network, prefix)
-        for info in self.topology.nodes:
+        for info in self.topology.servers:
             self._nodes[info.name] = self._create_node(info, prefix, network)
             self._nodes[info.name].secrets_environment = secret_variables(self._config)
         nodes = self._nodes.values()

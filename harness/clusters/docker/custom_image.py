@@ -7,7 +7,9 @@ supervisor in it.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+import io
+import tarfile
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -21,6 +23,7 @@ from ...api.topology import NodeInfo
 from ...nodes import control
 from ...nodes.external import STARTED, poll_node_and_emit_state_changes
 from ...nodes.process import NodeEventWriter
+from ..agent.program import read_log_tail
 from .bind_mounts import BindMountCopies
 from .engine import convert_docker_errors
 from .node import DockerNode
@@ -76,8 +79,14 @@ class CustomImageNode(DockerNode):
                         f"If {other} is a worker or a one-shot service, use `chaos compose`. "
                         + (f"Its log ends with:\n{log}" if log else "Its log is empty")
                     )
-        if self._container is None:
+        is_new = self._container is None
+        if is_new:
             self._container = await asyncio.to_thread(self._create_from_image, container)
+            if container.init_command or container.config_files:
+                await self.ask("create_data")
+        await asyncio.to_thread(_write_files, self._container, container.config_files)
+        if is_new and container.init_command:
+            await asyncio.to_thread(self._initialize, container)
         await self._start_container()
         events = NodeEventWriter(msgspec.structs.replace(file, events=str(self._place / "events.jsonl")))
         version = str(getattr(attended, "version", ""))
@@ -91,21 +100,50 @@ class CustomImageNode(DockerNode):
             created = self._client.containers.create(
                 container.image.name,
                 list(container.command) if container.command is not None else None,
-                entrypoint=list(container.entrypoint) if container.entrypoint is not None else None,
                 name=self._name,
-                network_mode=f"container:{self._sandbox.id}",
                 volumes=[f"{source}:{target}" for source, target in self.disk_mounts.items()],
                 mounts=[mount for mount in mounts if mount["Target"] not in self.disk_mounts.values()],
-                labels=self._labels,
-                environment={**container.environment, **self._environment},
-                user=container.user or None,
-                working_dir=container.folder or None,
-                init=True,
                 stdin_open=True,
                 log_config={"Type": "none"},
+                **self._build_options(container),
             )
         self._copies.copy_unshared_mounts(created, container)
         return created
+
+    def _build_options(self, container: Container) -> dict[str, Any]:
+        return {
+            "entrypoint": list(container.entrypoint) if container.entrypoint is not None else None,
+            "network_mode": f"container:{self._sandbox.id}",
+            "labels": self._labels,
+            "environment": {**container.environment, **self._environment},
+            "user": container.user or None,
+            "working_dir": container.folder or None,
+            "init": True,
+        }
+
+    def _initialize(self, container: Container) -> None:
+        """Run the `init_command` in a container that has the node's volumes. Raises `UserError`."""
+        with convert_docker_errors(f"run the init_command of {self}"):
+            once = self._client.containers.create(
+                container.image.name,
+                list(container.init_command),
+                volumes_from=[self._container.id],
+                log_config={"Type": "json-file"},
+                **self._build_options(container),
+            )
+            _write_files(once, container.config_files)
+            once.start()
+            code = once.wait()["StatusCode"]
+            self._append_container_output_to_log(1, once.logs())
+            once.remove()
+        if code:
+            log = read_log_tail(self.log, DEPENDENCY_LOG_LINES)
+            raise UserError(f"{self}: init_command exited with code {code}:\n{log}")
+
+    async def run_command(self, command: Sequence[str], variables: Mapping[str, str]) -> tuple[int, bytes]:
+        with convert_docker_errors(f"run a command in {self}"):
+            done = await asyncio.to_thread(self._container.exec_run, [*command], environment={**variables})
+        return done.exit_code, done.output
 
     async def send_control(self, request: control.Request) -> None:
         """Ignore a control request from the harness, such as a clock change, because a third-party
@@ -119,3 +157,14 @@ class CustomImageNode(DockerNode):
     def close(self) -> None:
         self._stop_monitoring_node_state()
         super().close()
+
+
+def _write_files(container: Any, files: Mapping[str, str]) -> None:
+    for path, text in files.items():
+        packed, content = io.BytesIO(), text.encode()
+        with tarfile.open(fileobj=packed, mode="w") as archive:
+            entry = tarfile.TarInfo(path.lstrip("/"))
+            entry.size = len(content)
+            archive.addfile(entry, io.BytesIO(content))
+        with convert_docker_errors(f"write {path}"):
+            container.put_archive("/", packed.getvalue())

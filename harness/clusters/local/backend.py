@@ -59,6 +59,11 @@ class LocalBackend(Backend):
         from ..real import run_scenario
         from .cluster import LocalCluster, uses_network_namespaces
 
+        if any(each.fixed_ports for each in topology.servers) and not uses_network_namespaces(system, config):
+            raise UserError(
+                "with fixed_ports, each node needs its own network namespace: run chaos as root on Linux "
+                f"without --set {NAMESPACES.name}=false, or give the adapter an `image`"
+            )
         if system.needs_own_networks(topology) and not is_linux():
             raise UserError(
                 "each node of this system needs its own network namespace, which "

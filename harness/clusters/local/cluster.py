@@ -98,7 +98,7 @@ class LocalCluster(RealCluster[NodeHandle]):
                 self._undoing,
                 partial(self._system.sees_peer_as_down, server, config=self._config),
             )
-        infos = [info for info in self.topology.nodes if info.name not in theirs]
+        infos = [info for info in self.topology.servers if info.name not in theirs]
         free = iter(self._ports.reserve_free_ports(sum(1 + len(info.ports) for info in infos)))
         for info in infos:
             ports = {use: next(free) for use in ("", *info.ports)}
@@ -207,7 +207,7 @@ class LocalCluster(RealCluster[NodeHandle]):
         servers = {node.name for node in self.topology.nodes if node.role != PROGRAM}
 
         def create_interceptor(source: str, target: str) -> Interceptor | None:
-            if source in servers or target not in servers:
+            if source in (*servers, *self.topology.service_names) or target not in servers:
                 return None
             return injector.create_interceptor(partial(self._error_orders.get, (source, target)))
 

@@ -61,9 +61,27 @@ class NamespaceNetwork(LocalNetwork):
                 self._shut_in = True
         for node in nodes.values():
             for use in node.ports:
-                await self._expose_port_in_other_namespaces(node.name, node.get_listen_address(use))
+                if use in node.info.fixed_ports:
+                    await self._expose_fixed_port(node, use)
+                else:
+                    await self._expose_port_in_other_namespaces(node.name, node.get_listen_address(use))
         await self._expose_new_ports()
         self._following = asyncio.ensure_future(self._watch_new_ports())
+
+    async def _expose_fixed_port(self, node: LocalNode, use: str) -> None:
+        """Make a fixed port reachable under the node's own number for it, in every namespace."""
+        inside, public = node.get_listen_address(use), Address(HOST, node.public_ports[use])
+        for member in self._nodes:
+            self.dialled[member, node.name, use] = await self.proxies.open(
+                member, node.name, inside, at=public
+            )
+        await self.proxies.open_proxy_shared_by_all_sources(
+            node.name, inside, self._identify_client, on=UNKNOWN_CLIENT, at=public
+        )
+        self.reached[public] = (node.name, inside)
+
+    def address(self, node: str, client: str) -> Address:
+        return super().address(node, client) if client else Address(HOST, self._nodes[node].public_ports[""])
 
     async def _expose_port_in_other_namespaces(self, owner: str, at: Address) -> list[tuple[str, Address]]:
         """Make a port of the host `owner` reachable from the other network namespaces, by opening a proxy

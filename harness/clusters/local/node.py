@@ -4,6 +4,10 @@ through a separate agent process.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import os
+import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -13,13 +17,14 @@ from ...api.node import Address, NodeEvent
 from ...api.topology import NodeInfo
 from ...nodes.end_with_parent import kill_self_when_parent_exits
 from ...nodes.fork_server import Forked, ForkServer
-from ..agent.disk import Disk
+from ..agent.disk import DATA, Disk
 from ..agent.faketime_files import FaketimeFiles
 from ..agent.handlers import collect_request_handlers, is_port_open
 from ..agent.program import NodeProcess
 from ..event_files import EventFile
 from ..handle import AgentManagedNode
 from ..links.namespace import Namespace
+from ..run_id import RUN_ID_VARIABLE
 from .ports import HOST
 
 
@@ -34,7 +39,10 @@ class LocalNode(AgentManagedNode):
         super().__init__(info, command, folder / f"{info.name}.log", python=sys.executable)
         place = folder / "nodes" / info.name
         self.address = HOST
-        self.ports = dict(ports)
+        self.ports = {**ports, **{use: self.ports[use] for use in info.fixed_ports}}
+        self.public_ports = dict(ports)
+        """Where other hosts reach each port. The numbers of fixed ports are the same at every node."""
+        self._run = run
         self.home = self.disk = str(place)
         self.program = NodeProcess(place, self.log, run, before=self._prepare_child_process)
         self.network: Namespace | None = None
@@ -76,6 +84,23 @@ class LocalNode(AgentManagedNode):
         except OSError:
             return False
         return True
+
+    async def run_command(self, command: Sequence[str], variables: Mapping[str, str]) -> tuple[int, bytes]:
+        process = await asyncio.create_subprocess_exec(
+            *command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            cwd=Path(self.disk, DATA),
+            env={**os.environ, **variables, RUN_ID_VARIABLE: self._run},
+            preexec_fn=self._prepare_child_process,
+        )
+        try:
+            output, _ = await process.communicate()
+            return await process.wait(), output
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                process.kill()
 
     async def ask(self, verb: str, **parameters: Any) -> Any:
         return await self._verbs[verb](**parameters)

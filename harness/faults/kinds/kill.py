@@ -49,7 +49,7 @@ class Kill(FaultKind):
         fault.site.faults_affecting("paused", node).clear()
         if fault.cluster.running(node):
             return Evidence(True, f"{node} was running already")
-        if node not in fault.cluster.members:
+        if not fault.site.should_node_be_running(node):
             return Evidence(True, f"{node} is no longer a member")
         return await fault.restart(node)
 

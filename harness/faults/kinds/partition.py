@@ -100,7 +100,8 @@ class Partition(FaultKind):
             parties = fault.nodes(among)
             nodes = [msgspec.structs.replace(n, role="") for n in topology.nodes if n.name in parties]
             clients = [name for name in topology.clients if name in parties]
-            topology = Topology(tuple(nodes), tuple(clients))
+            services = [each for each in topology.services if each.name in parties]
+            topology = Topology(tuple(nodes), tuple(clients), services=tuple(services))
         return get_links_cut_by_partition(fault.targets, topology, fault.params, fault.rng)
 
     def get_desired_state(self, params: Mapping[str, Any]) -> Any:
@@ -161,13 +162,14 @@ def get_links_cut_by_partition(
 
     `direction` is relative to the targets; `bridge` and `ring` always cut both directions. The `clients`
     parameter also cuts the targets off from the client hosts. A client host that is a target loses its links
-    to all nodes. Spares are ignored.
+    to all nodes, and so does a service. In the first three shapes, the targets also lose the services. Spares
+    are ignored.
     """
     shape = params.get("shape", "isolate")
     direction = params.get("direction", "both")
     nodes = [node.name for node in topology.founders if node.name not in topology.client_names]
     servers = [name for name in targets if name in nodes]
-    clients = [name for name in targets if name in topology.client_names]
+    others = [name for name in targets if name in (*topology.client_names, *topology.service_names)]
     links: list[Link] = []
     match shape:
         case "isolate":
@@ -198,7 +200,9 @@ def get_links_cut_by_partition(
             raise AssertionError(shape)
     if params.get("clients", False):
         links += get_network_links_between_hosts(servers, topology.client_names, direction)
-    links += get_network_links_between_hosts(clients, nodes, direction)
+    if shape in ("isolate", "halves", "sides"):
+        links += get_network_links_between_hosts(servers, topology.service_names, direction)
+    links += get_network_links_between_hosts(others, nodes, direction)
     return tuple(dict.fromkeys(links))
 
 

@@ -46,6 +46,6 @@ class Pause(FaultKind):
         evidence = await fault.cluster.resume(node)
         if node in fault.cluster.topology.clients and not evidence.verified:
             return Evidence(True, f"{node} was replaced meanwhile")
-        if not evidence.verified and node not in fault.cluster.members:
+        if not evidence.verified and not fault.site.should_node_be_running(node):
             return Evidence(True, f"{node} has left the cluster meanwhile")
         return evidence

@@ -81,11 +81,11 @@ async def wait_for_recovery(run: RunContext, after: str) -> bool:
 
 
 def _choose_core(topology: Topology, members: Sequence[str], spec: Spec) -> frozenset[str]:
-    """Choose the hosts that `--final core` heals: all clients, and enough nodes of each role to form a
+    """Choose the hosts that `--final core` heals: clients, services, and enough nodes of each role to form a
     majority of every replica set.
     """
     rng = random.Random(f"{spec.seed}:core")
-    chosen: list[str] = list(topology.clients)
+    chosen = [*topology.clients, *topology.service_names]
     for role in list_node_roles(topology):
         names = [node.name for node in topology.with_role(role) if node.name in members]
         copies = min(len(names), int(spec.config.get("replication.factor", len(names))))

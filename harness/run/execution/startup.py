@@ -68,7 +68,7 @@ def _report_failed_starts(run: RunContext) -> None:
     """Turn the exits of nodes that started at a later attempt into remarks."""
     failed = getattr(run.cluster, "failed_starts", ())  # not every backend has it
     run.recording.remarks += failed
-    if failed and all(map(run.cluster.running, run.cluster.members)):
+    if failed and all(map(run.cluster.running, (*run.cluster.members, *run.plan.topology.service_names))):
         run.recording.problems[:] = [each for each in run.recording.problems if each.code != NODE_EXITED]
 
 

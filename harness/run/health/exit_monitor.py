@@ -103,7 +103,12 @@ class ExitMonitor:
         is_proven = any(
             each and not self._is_accepted(each) and not each.doubt for each in self.lost.values()
         )
-        return is_proven or self.error is not None or set(self._cluster.members) <= self.lost.keys()
+        cannot_serve = self._has_lost_service or set(self._cluster.members) <= self.lost.keys()
+        return is_proven or self.error is not None or cannot_serve
+
+    @property
+    def _has_lost_service(self) -> bool:
+        return not self.lost.keys().isdisjoint(self._plan.topology.service_names)
 
     @property
     def has_crashed_enough(self) -> bool:
@@ -128,7 +133,11 @@ class ExitMonitor:
 
     def handle_exit(self, event: NodeEvent) -> None:
         ended = self._cluster.get_last_exit(event.node)
-        if ended is None:
+        if event.node in self._plan.topology.service_names:
+            when = format_seconds(event.time)
+            problem = f"service {event.node}, which is not under test, exited at {when}"
+            self._give_up(event.node, None, f"{problem}: {event.fields.get('error')}")
+        elif ended is None or self._has_lost_service:
             self._give_up(event.node, None, describe_unexpected_exit(event))
         elif PROTOCOL_ERROR in ended.log:
             self.error = UserError(ended.log.rpartition(PROTOCOL_ERROR)[2].partition("\n")[0])

@@ -182,6 +182,7 @@ def resolve_plan(spec: Spec) -> Plan:
         steps=tuple(sorted(system.steps)),
         pause_step=system.get_pause_step(config),
         has_external_servers=bool(system.get_external_servers(expanded)),
+        services=system.describe_services(),
     )
     system.validate(topology, expanded)
     system.check_backend(spec.backend, expanded)
