@@ -103,7 +103,11 @@ class ProtocolSystem(SingleFileSystem):
         return self._without_own_settings(self.protocol.get_size_defaults(serving))
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        return self._without_own_settings(self.protocol.get_dependent_defaults(given))
+        own = {s.name: s.default for s in self.settings if s.name in self.adapter.get("settings", {})}
+        return self._without_own_settings(self.protocol.get_dependent_defaults({**own, **given}))
+
+    def get_workload_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        return self._without_own_settings(self.protocol.workload_defaults)
 
     def _without_own_settings(self, defaults: Mapping[str, Any]) -> Mapping[str, Any]:
         return {
@@ -195,7 +199,7 @@ class ProtocolSystem(SingleFileSystem):
             return super().get_verdict_notes(spec, history, anomalies)
         return (
             *(f"{each.name} did not work, and went untested: {each.error}" for each in self._missing),
-            *(self.protocol.describe_limits(self._used) if anomalies and history.injected_faults else ()),
+            *self.protocol.describe_doubts(self._used, spec.config, history, anomalies),
             *list_misspellings(self.adapter),
             *self._describe_unknown_leader(),
             *containers.describe_shell_variables(self.adapter),
