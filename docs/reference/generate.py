@@ -432,6 +432,7 @@ The coordinator of a transactional ID or of a consumer group |
 In the quorum store: the nodes that store a key, its first owner, or the nodes without a copy |
 | `leader(KEY)` | In the quorum store with consensus enabled: the leader of the key's range |
 | `spares` | The nodes that are not currently members of the cluster |
+| `services`, or a service's name | The [services of an adapter](adapter-start.md#services) |
 | `previous`, `faulty`, `healed` | \
 The targets of the latest fault, of all active faults, or of the fault that ended last |
 | `former-leader(orders/0)` | \

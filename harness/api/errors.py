@@ -9,6 +9,7 @@ import difflib
 import sys
 import traceback
 from collections.abc import Iterable
+from pathlib import Path
 from types import FrameType
 
 from .masking import mask_secrets_in_text
@@ -35,6 +36,15 @@ class UserError(Exception):
 
     def __init__(self, *args: object) -> None:
         super().__init__(*(mask_secrets_in_text(each) if type(each) is str else each for each in args))
+
+
+class StartError(UserError):
+    """A real cluster did not start or become ready, although that of another run may."""
+
+    def __init__(self, *args: object, log: Path | None = None) -> None:
+        """`log` is the file that the message names."""
+        super().__init__(*args)
+        self.log = log
 
 
 PROGRAMMING_ERRORS = (

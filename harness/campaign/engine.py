@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import msgspec
 
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.spec import Spec
 from ..run.stored import store
 from .executors import Executor
@@ -26,6 +26,7 @@ from .process_pool import After, ProcessPool
 from .runs import RunLine
 
 T = TypeVar("T")
+NOT_STARTED = "a cluster did not start"
 
 
 class Budget:
@@ -92,6 +93,9 @@ class Engine:
     that is already recorded or in progress is not run again. `reaching` keeps each run's `reached` field,
     which is much larger than the rest of the result. With `fail_fast`, no run starts after `record_failure`.
     `is_search` queues runs from the start, so that a time limit does not change which runs a search chooses.
+
+    If `start_errors` is given, a run whose cluster does not start is added to it and left out, unless the
+    first runs all fail that way. The caller must report these errors.
     """
 
     def __init__(
@@ -105,6 +109,7 @@ class Engine:
         reaching: bool = False,
         fail_fast: bool = False,
         is_search: bool = False,
+        start_errors: list[StartError] | None = None,
     ) -> None:
         self._where = where or ProcessPool()
         self._root = root
@@ -118,6 +123,8 @@ class Engine:
         self.has_failed_fast = False
         self._has_left_runs = False
         self._is_search = is_search
+        self.start_errors = start_errors
+        self._has_results = False
 
     def record_failure(self) -> None:
         self.has_failed_fast = self.fail_fast
@@ -136,9 +143,14 @@ class Engine:
         return "the budget is spent" if self.budget.is_exhausted or self._has_left_runs else ""
 
     @property
+    def omission_reason(self) -> str:
+        """Why some runs were not made, or an empty string."""
+        return self.stop_reason or (NOT_STARTED if self.start_errors else "")
+
+    @property
     def can_resume(self) -> bool:
-        """True if Ctrl-C or the budget ended the series before it was decided."""
-        return (self.interrupted or self._has_left_runs) and not self.has_failed_fast
+        """True if Ctrl-C or the budget ended the series before it was decided, or a run did not start."""
+        return bool(self.interrupted or self._has_left_runs or self.start_errors) and not self.has_failed_fast
 
     def run(
         self,
@@ -183,6 +195,7 @@ class Engine:
                 wanted = str(next(numbers)) if journal is None else hash_run_spec_and_chaos_version(spec)
                 known = None if journal is None else journal.get(wanted)
                 if known is not None:
+                    self._has_results = True
                     hear(name, known)
                 elif self.budget.is_exhausted:
                     self._has_left_runs = True
@@ -194,6 +207,16 @@ class Engine:
                     self.budget.runs += 1
                     yield wanted, spec
 
+        def skip_run(key: str, error: StartError) -> None:
+            assert self.start_errors is not None and isinstance(self._where, ProcessPool)
+            spec, _ = waiting.pop(key)
+            self.start_errors.append(StartError(f"seed {spec.seed} was not run: {error}"))
+            if not self._has_results and (not waiting or len(self.start_errors) >= self._where.cores):
+                raise error
+
+        stack = contextlib.ExitStack()
+        if self.start_errors is not None and isinstance(self._where, ProcessPool):
+            stack.enter_context(self._where.catch_start_errors(skip_run))
         try:
             for done, run in self._where.run(
                 iter_pending_specs(), self._root, after or self._after, cut_short is not None
@@ -202,6 +225,7 @@ class Engine:
                 if run.interrupted:
                     (cut_short or delete_run_directory)(run)
                     continue
+                self._has_results = True
                 self.budget.record_run_duration(run.wall_seconds)
                 if not self._reaching:
                     run = msgspec.structs.replace(run, reached={})
@@ -215,6 +239,8 @@ class Engine:
             if journal is None or journal.resume_instructions is None:
                 raise
             raise UserError(f"{error}; finished runs are kept: {journal.resume_instructions}") from None
+        finally:
+            stack.close()
 
 
 def delete_run_directory(run: RunLine) -> None:

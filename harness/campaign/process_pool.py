@@ -26,7 +26,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from ..api import registry
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.spec import Spec
 from ..run.execution.execute import execute_spec
 from ..run.reruns.determinism import HASH_SEED
@@ -83,6 +83,7 @@ class ProcessPool:
         self._runs_per_process = runs_per_process
         self._executor: ProcessPoolExecutor | None = None
         self._stay = False
+        self._on_start_error: Callable[[Any, StartError], None] | None = None
         self._under_way: set[Future[bytes | None]] = set()
         self._of_command = of_command
         self._has_controls = has_controls
@@ -100,6 +101,15 @@ class ProcessPool:
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         self._stay = False
         self._shut_down(stopped=isinstance(error, KeyboardInterrupt))
+
+    @contextlib.contextmanager
+    def catch_start_errors(self, callback: Callable[[Any, StartError], None]) -> Iterator[None]:
+        """Let `run` continue after a cluster that did not start, and pass its tag and error to `callback`."""
+        self._on_start_error = callback
+        try:
+            yield
+        finally:
+            self._on_start_error = None
 
     def run(
         self,
@@ -144,7 +154,9 @@ class ProcessPool:
                 # Taking only the oldest result keeps a search on one core independent of timing.
                 future = next(each for each in waiting if each in done)
                 name = waiting.pop(future)
-                if (run := self._wait_for_result(future)) is not None:
+                if self._on_start_error and isinstance(error := future.exception(), StartError):
+                    self._on_start_error(name, error)
+                elif (run := self._wait_for_result(future)) is not None:
                     yield name, run
         finally:
             if waiting:

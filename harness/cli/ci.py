@@ -43,7 +43,7 @@ from .help_sections import SectionedCommand
 from .output import print_models
 from .output_files import prepare_output_files
 from .progress import Progress
-from .series_options import SeriesOptions, with_series_options
+from .series_options import SeriesOptions, report_start_errors, with_series_options
 from .unused_options import print_warning
 
 COLOURS = {run.PASSED: "green", run.FAILED: "red", run.UNKNOWN: "yellow"}
@@ -108,7 +108,7 @@ def command(
     with progress:
         with ProcessPool(jobs, of_command=True) as pool:
             root = series.out.resolve()
-            engine = series.create_engine(pool, root=root, after=delete_or_report)
+            engine = series.create_engine(pool, root=root, after=delete_or_report, start_errors=[])
             gate = run.SuiteRunner(
                 asked,
                 tuple(test for test in tests if test.explore is None),
@@ -150,7 +150,9 @@ def command(
         click.echo(_format_verdict(answers, series.shard, is_interrupted=engine.interrupted))
     if errors:
         raise errors[0]
-    return INTERRUPTED if engine.interrupted else _exit_code_of(answers)
+    return report_start_errors(
+        engine.start_errors, INTERRUPTED if engine.interrupted else _exit_code_of(answers)
+    )
 
 
 def _apply_suite_defaults(series: SeriesOptions, asked: suite.Suite, path: Path) -> SeriesOptions:

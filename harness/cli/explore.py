@@ -10,7 +10,7 @@ import click
 import msgspec
 
 from ..api import registry
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.settings import ANY
 from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget, Engine
@@ -34,7 +34,7 @@ from .help_sections import SectionedCommand
 from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
 from .search_progress import SearchProgress
-from .series_options import SeriesOptions, with_series_options
+from .series_options import SeriesOptions, report_start_errors, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_BUDGET_S = 600
@@ -171,6 +171,7 @@ def command(
             is_required=strategy == "states",
             has_workload="workload" in parse_test_options(given, Test),
         )
+    start_errors: list[StartError] = []
     with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
         display = SearchProgress(progress, limit, quiet=as_json, fail_fast=series.fail_fast)
         observe = display.observe
@@ -215,6 +216,7 @@ def command(
                 reaching=True,
                 fail_fast=series.fail_fast,
                 is_search=True,
+                start_errors=start_errors,
             )
             exploration = Search(spec, engine, observe).run()
     if pattern_files:
@@ -223,7 +225,9 @@ def command(
         exploration.untried_patterns = explain_untried(own, exploration, spec)
     if keep is not None:
         _save_novel_schedules(keep, exploration)
-    return report_exploration(exploration, spec, as_json, out, series=series)
+    return report_start_errors(
+        start_errors, report_exploration(exploration, spec, as_json, out, series=series)
+    )
 
 
 def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path | None) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from ...reports.junit import Case, render_junit
-from ..api.errors import UserError
-from ..campaign.exit_codes import VALID
+from ..api.errors import StartError, UserError
+from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, INVALID, VALID
 from ..campaign.journal import Journal
 from ..campaign.shard import Shard
 from ..run.planning.config_parsing import parse_duration_ms, parse_shard
@@ -140,6 +140,7 @@ class SeriesOptions:
         after: After | None = None,
         reaching: bool = False,
         shares_runs: bool = False,
+        start_errors: list[StartError] | None = None,
     ) -> Engine:
         """Return an engine that applies `--budget`, `--fail-fast` and `--resume`. Call `finish` after it."""
         # Imported here because a single run needs no worker processes and starts faster without them.
@@ -153,6 +154,7 @@ class SeriesOptions:
             journal=self.open_journal(self.prepare_journal(), shares_runs=shares_runs),
             reaching=reaching,
             fail_fast=self.fail_fast,
+            start_errors=start_errors,
         )
 
     def finish(self, engine: Engine) -> None:
@@ -175,6 +177,15 @@ class SeriesOptions:
 
 
 NO_OPTIONS = SeriesOptions()
+
+
+def report_start_errors(errors: Sequence[StartError] | None, code: int) -> int:
+    """Print why runs did not start. Return the exit code of a series whose other runs have given `code`."""
+    if not errors:
+        return code
+    for line in (errors[0], *(str(each).partition("\n")[0].removesuffix(":") for each in errors[1:])):
+        click.echo(f"chaos: {line}", err=True)
+    return code if code in (INVALID, INTERRUPTED) else BAD_INPUT
 
 
 def write_junit(path: Path, xml: bytes) -> None:

@@ -12,11 +12,11 @@ from click.core import ParameterSource
 
 from ...reports.junit import Case
 from ...reports.series_junit import list_cell_cases
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.formatting import shorten_path
-from ..campaign.engine import Budget
+from ..campaign.engine import NOT_STARTED, Budget
 from ..campaign.executors import LOCAL, create_executor
-from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
+from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine
 from ..campaign.shard import Shard
@@ -30,7 +30,7 @@ from . import options
 from .help_sections import SectionedCommand
 from .output import describe_models, print_models
 from .progress import Progress
-from .series_options import SeriesOptions, with_series_options
+from .series_options import SeriesOptions, report_start_errors, with_series_options
 from .unused_options import print_warning, warn_about_ineffective_flags
 
 LIST = "list"
@@ -165,7 +165,7 @@ def run_matrices(matrices: list[matrix.Matrix], where: str, series: SeriesOption
         codes.append(code)
         cases += list_cell_cases(one.name, cells)
     series.write_junit("chaos sweep", cases)
-    return next(code for code in (INTERRUPTED, INVALID, UNKNOWN, VALID) if code in codes)
+    return next(code for code in (INTERRUPTED, INVALID, BAD_INPUT, UNKNOWN, VALID) if code in codes)
 
 
 def _select_rows(matrices: list[matrix.Matrix], shard: Shard) -> list[matrix.Matrix]:
@@ -236,6 +236,7 @@ def run_sweep_with_progress(
     quiet: bool,
     budget: Budget | None = None,
     fail_fast: bool = False,
+    start_errors: list[StartError] | None = None,
 ) -> list[Cell]:
     """Execute the remaining runs of a sweep, showing a progress line unless `quiet` is set."""
     name = sweeps.read_stored_sweep_definition(folder).name
@@ -253,7 +254,12 @@ def run_sweep_with_progress(
             )
 
         cells = sweeps.run_sweep(
-            folder, create_executor(where, cores), show_progress, budget=budget, fail_fast=fail_fast
+            folder,
+            create_executor(where, cores),
+            show_progress,
+            budget=budget,
+            fail_fast=fail_fast,
+            start_errors=start_errors,
         )
     if warning := Table(folder).describe_releases():
         print_warning(warning)
@@ -270,11 +276,23 @@ def run_and_print_sweep(folder: Path, where: str, series: SeriesOptions) -> int:
 
 
 def _run_sweep(folder: Path, where: str, series: SeriesOptions, budget: Budget) -> tuple[int, list[Cell]]:
+    errors: list[StartError] = []
     cells = run_sweep_with_progress(
-        folder, where, series.jobs, quiet=series.as_json, budget=budget, fail_fast=series.fail_fast
+        folder,
+        where,
+        series.jobs,
+        quiet=series.as_json,
+        budget=budget,
+        fail_fast=series.fail_fast,
+        start_errors=errors,
     )
     _print_sweep_results(folder, cells, series.as_json)
     code = _compute_sweep_exit_code(cells)
+    asked = sweeps.read_stored_sweep_definition(folder).seeds * len(cells)
+    code = report_start_errors(errors, code)
+    if errors and sum(cell.runs for cell in cells) + len(errors) == asked:
+        click.echo(f"chaos: {sweeps.describe_unfinished_sweep(folder, cells, NOT_STARTED)}", err=True)
+        return code, cells
     is_interrupted = report_early_stop(folder, cells, budget, has_failed=series.fail_fast and code == INVALID)
     return INTERRUPTED if is_interrupted else code, cells
 

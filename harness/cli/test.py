@@ -38,7 +38,7 @@ from . import options
 from .help_sections import SectionedCommand
 from .output import format_summary_json, print_models, print_run_summary
 from .progress import Progress
-from .series_options import NO_OPTIONS, SeriesOptions, with_series_options
+from .series_options import NO_OPTIONS, SeriesOptions, report_start_errors, with_series_options
 from .single_run import execute_run_with_progress_line
 from .unused_options import warn_about_ineffective_flags
 
@@ -107,7 +107,9 @@ def command(
         from ..campaign.process_pool import ProcessPool
 
         pool = ProcessPool(series.jobs, of_command=True)
-        engine = series.create_engine(pool, root=series.out, after=write_unless_valid, reaching=guided)
+        engine = series.create_engine(
+            pool, root=series.out, after=write_unless_valid, reaching=guided, start_errors=[]
+        )
         return run_many_seeds(
             spec,
             test.seeds,
@@ -224,18 +226,20 @@ def run_many_seeds(
         with progress:
             engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
     except UserError as error:
-        # A seed whose cluster does not start must not hide what an earlier seed has found.
+        # An error in one seed must not hide what an earlier seed has found.
         if not any(run.verdict == Verdict.INVALID and is_failure(run, expected) for run in lines):
             raise
         obstacle = str(error)
     omitted = ""
     if len(lines) < runs:
-        omitted = f"{len(lines)} of {runs} seeds were run: {obstacle or engine.stop_reason}"
+        omitted = f"{len(lines)} of {runs} seeds were run: {obstacle or engine.omission_reason}"
         click.echo(omitted, err=as_json)
     if not obstacle:
         series.finish(engine)
     wanted = required_situations(plan.system, spec.nemesis, len(lines), sometimes)
     summary = downgrade_if_unreached(summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis)
+    if engine.start_errors and summary.verdict is Verdict.VALID:
+        summary = msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=omitted)
     if as_json:
         click.echo(format_summary_json(summary))
     else:
@@ -245,7 +249,8 @@ def run_many_seeds(
     series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, expect, omitted))
     if engine.interrupted and omitted:
         return INTERRUPTED
-    return compute_exit_code(summary, expect, has_ended_early=bool(omitted))
+    code = compute_exit_code(summary, expect, has_ended_early=bool(omitted))
+    return report_start_errors(engine.start_errors, code)
 
 
 def _name_test(spec: Spec) -> str:

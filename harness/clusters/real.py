@@ -19,7 +19,7 @@ from ..api.credentials import Credentials, generate_secrets
 from ..api.data_files import DataFiles
 from ..api.deadlines import cancel_and_await_tasks
 from ..api.disk_settings import DISK_FLUSH_SETUP, DISK_IMAGE, DISK_LAYER
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.failures import NodeExit
 from ..api.node import Address, NodeEvent
 from ..api.node_process import NodeFile, Port
@@ -359,7 +359,7 @@ class RealCluster(Generic[Node]):
         if node.running:
             state += f" at {node.address}:{node.ports['']} after {self._ready_s:g} s"
             why = why or "; raise --set ready.timeout.ms if it needs longer"
-        return UserError(f"{node} did not start ({state}{why}); the end of {node.log}:\n{log}")
+        return StartError(f"{node} did not start ({state}{why}); the end of {node.log}:\n{log}", log=node.log)
 
     async def _start_node(self, name: str) -> None:
         node = self._nodes[name]

@@ -81,6 +81,7 @@ class Service(msgspec.Struct, frozen=True):
     port: int
     """The service's first TCP port."""
     container: Container
+    ports: tuple[int, ...] = ()
 
 
 def read_compose_services(path: Path) -> tuple[Service, ...]:
@@ -190,6 +191,7 @@ def _parse_service(path: Path, name: str, definition: Any, *, needs_port: bool =
             volumes=tuple(_iter_volume_targets(definition.get("volumes") or ())),
             hostname=str(definition.get("hostname") or ""),
         ),
+        tuple(ports),
     )
 
 

@@ -95,10 +95,14 @@ def build_node_definitions(
             service.name,
             role if service.name in asked else BESIDE,
             number,
-            port if port and service.name in asked else service.port,
+            port or _choose_port(adapter, service, usual_port) if service.name in asked else service.port,
         )
         for number, service in enumerate(found, start=1)
     )
+
+
+def _choose_port(adapter: Adapter, service: Service, usual_port: int) -> int:
+    return usual_port if adapter.protocol and usual_port in service.ports else service.port
 
 
 def list_container_images(adapter: Adapter) -> Sequence[Image]:

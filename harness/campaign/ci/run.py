@@ -287,7 +287,7 @@ class SuiteRunner:
         )
         outcome, reason = _decide_test_outcome(test, runs, tally, surprising)
         # Only a budget is a request to decide a test on some of its seeds.
-        is_aborted = self._engine.interrupted or self._engine.has_failed_fast
+        is_aborted = self._engine.interrupted or self._engine.has_failed_fast or self._engine.start_errors
         if is_aborted and len(runs) < test.seeds and outcome == PASSED:
             outcome = UNKNOWN
         if not all(failure.deterministic for failure in failures):
@@ -348,7 +348,7 @@ class SuiteRunner:
         )
 
     def _describe_early_stop(self) -> str:
-        return self._engine.stop_reason or "the budget is spent"
+        return self._engine.omission_reason or "the budget is spent"
 
 
 NOT_RUN = "not run"

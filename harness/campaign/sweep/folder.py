@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from ...api import registry
-from ...api.errors import UserError
+from ...api.errors import StartError, UserError
 from ...api.results import Verdict
 from ...files.atomic_write import write_atomically
 from ...run.stored import store
@@ -106,6 +106,7 @@ def run_sweep(
     *,
     budget: Budget | None = None,
     fail_fast: bool = False,
+    start_errors: list[StartError] | None = None,
 ) -> list[Cell]:
     """Execute the sweep's remaining runs, calling `observe` after each. Return one summary per combination
     of configuration and nemesis.
@@ -121,7 +122,9 @@ def run_sweep(
     progress = Progress(len(done), len(done) + len(left), len(done))
     backends = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed).backend for row in matrix.rows}
     keeper = RunDirectoryPruner(table, {row for row, on in backends.items() if not registry.is_simulated(on)})
-    engine = Engine(executor, root=folder / RUNS, budget=budget, fail_fast=fail_fast)
+    engine = Engine(
+        executor, root=folder / RUNS, budget=budget, fail_fast=fail_fast, start_errors=start_errors
+    )
     began_s = engine.budget.elapsed_seconds
 
     def store_run_and_report_progress(place: RunCoordinates, finished: RunLine) -> None:
@@ -134,12 +137,14 @@ def run_sweep(
 
     try:
         engine.run(left, store_run_and_report_progress)
-        keeper.delete_unfinished_runs(folder / RUNS)
+        if not start_errors:  # They name the logs of their runs.
+            keeper.delete_unfinished_runs(folder / RUNS)
         table.flush()
         return summarize_sweep(folder)
     except UserError as error:
         # Free space first, because the error may be a full disk.
-        keeper.delete_unfinished_runs(folder / RUNS)
+        if not start_errors:
+            keeper.delete_unfinished_runs(folder / RUNS)
         with contextlib.suppress(UserError):
             table.flush()
         raise UserError(

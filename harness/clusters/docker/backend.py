@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ...api.cluster import Backend, Scenario
 from ...api.errors import UserError
 from ...api.topology import Topology
+from ..scratch import temporary_run_directory
 from .capabilities import CAPABILITIES, get_supported_faults
 from .settings import SETTINGS
 
@@ -89,7 +89,7 @@ class DockerBackend(Backend):
         with contextlib.ExitStack() as stack:
             stack.enter_context(_convert_disk_full_to_user_error())
             if folder is None:
-                folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="chaos-docker-")))
+                folder = stack.enter_context(temporary_run_directory("docker"))
             client = connect()
             stack.callback(client.close)
             for own in system.images:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import sys
-import tempfile
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -13,6 +12,7 @@ from ...api.cluster import Backend, Scenario
 from ...api.errors import UserError
 from ...nodes.operating_system import get_operating_system_name, is_linux
 from ..open_files import OPEN_FILES, raise_open_file_limit
+from ..scratch import temporary_run_directory
 from .capabilities import CAPABILITIES, get_supported_faults
 from .settings import NAMESPACES
 
@@ -91,7 +91,7 @@ class LocalBackend(Backend):
             system.jars.locate_directory(config)
         with contextlib.ExitStack() as stack:
             if folder is None:
-                folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="chaos-local-")))
+                folder = stack.enter_context(temporary_run_directory("local"))
             cluster = LocalCluster(system, topology, config, bugs, seed, folder.resolve())
             stack.callback(cluster.erase_credentials)
             stack.callback(cluster.kill_nodes_and_release_resources)

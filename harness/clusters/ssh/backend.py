@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import tempfile
 from collections.abc import Mapping
 from importlib.util import find_spec
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ...api.cluster import Backend, Scenario
 from ...api.errors import UserError
 from ...api.topology import Topology
+from ..scratch import temporary_run_directory
 from .capabilities import CAPABILITIES, get_supported_faults
 from .inventory import read_host_inventory_file
 from .settings import DEFAULT_INVENTORY, SETTINGS
@@ -94,7 +94,7 @@ class SshBackend(Backend):
         hosts = read_host_inventory_file(Path(str(config["ssh.inventory"])))
         with contextlib.ExitStack() as stack:
             if folder is None:
-                folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="chaos-ssh-")))
+                folder = stack.enter_context(temporary_run_directory("ssh"))
             cluster = SshCluster(hosts, system, topology, config, bugs, seed, folder.resolve())
             stack.callback(cluster.close_connections)
             return run_scenario(scenario, cluster)

@@ -6,7 +6,7 @@ from typing import cast
 
 from ...api.cluster import ClientFactory
 from ...api.error_response import ERROR_RESPONSE, InjectsErrors
-from ...api.errors import UserError
+from ...api.errors import StartError, UserError
 from ...api.workload import Test
 from ...drivers.pool import START_TIMEOUT
 from ..planning import high_load
@@ -21,11 +21,16 @@ async def start_cluster(run: RunContext) -> None:
     run.show_wait("the nodes to start", config["start.timeout.ms"])
     if ERROR_RESPONSE in run.plan.schedule.kinds:
         cast(InjectsErrors, run.cluster).intercept_clients(run.plan.system.error_injector)
-    await _start_nodes(run)
-    run.show_wait("the cluster to become ready", config["ready.timeout.ms"])
-    await _wait_until_ready(run)
-    _report_failed_starts(run)
-    await _verify_capabilities(run)
+    try:
+        await _start_nodes(run)
+        run.show_wait("the cluster to become ready", config["ready.timeout.ms"])
+        await _wait_until_ready(run)
+        _report_failed_starts(run)
+        await _verify_capabilities(run)
+    except UserError as error:
+        if run.simulated or type(error) is not UserError:
+            raise
+        raise StartError(*error.args) from error
     if run.driven is not None:
         run.show_wait("the driver to start", config[START_TIMEOUT.name])
         await run.driven.verify(run.cluster, config)

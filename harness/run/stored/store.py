@@ -17,6 +17,7 @@ Only the directory name, `result.json` and the logs depend on the wall clock.
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import time
 from collections.abc import Callable, Sequence
@@ -69,6 +70,9 @@ def create_run_directory(root: Path, spec: Spec, schedule: Schedule) -> Path:
     front_end = find_front_end(spec.workload)
     subject = (front_end and front_end.abbreviate_program(spec.settings)) or spec.workload
     name = f"{when}-{get_system_display_name(spec.system)}-{subject}-{nemesis}-{spec.seed}"
+    if is_adapter_file_path(spec.system):
+        # The data directories are below this one, and a server may put their paths into a URL or a list.
+        name = re.sub(r"[^A-Za-z0-9._-]", "_", name)
     try:
         root.mkdir(parents=True, exist_ok=True)
         folder = create_unique_directory(root / name)
