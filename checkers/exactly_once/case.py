@@ -12,6 +12,7 @@ from ...harness.api.results import MISSING_OUTPUTS, StepKind
 from ...harness.histories.timeline import COLOUR, TELLING, RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation
 from ..log.observations import Value, to_hashable
+from ..log.operations import is_abandoned
 from ..log.timeline import (
     ExplanationContext,
     build_timeline_steps_for_send,
@@ -136,6 +137,9 @@ def build_transaction_timeline_steps(
     if completion is not None:
         node = find_coordinator_node(events) if transaction.fate in ("committed", "aborted") else None
         label = f"transaction {name}: {FATES[transaction.fate]}{why}"
+        if is_abandoned(completion):
+            words["unknown"] = f"{who} abandons transaction {name} without asking to commit{why}"
+            label = f"transaction {name}: abandoned{why}"
         beats.append(
             completion_step(operation, words[transaction.fate], node).annotate(label=label, kind=StepKind.END)
         )

@@ -77,4 +77,4 @@ def _find_rivals(txns: Transactions, write: int, read: int) -> list[int]:
     writer = txns.txn[write]
     overlaps = (txns.invoked[rows] < txns.completed[writer]) & (txns.completed[rows] > txns.invoked[writer])
     rivals: list[int] = rows[overlaps & (txns.outcome[rows] == OK) & (rows != writer)].tolist()
-    return rivals[:MAX_RIVALS]
+    return sorted(rivals, key=lambda row: abs(int(txns.completed[row] - txns.completed[writer])))[:MAX_RIVALS]
