@@ -140,7 +140,7 @@ def build_start_command(adapter: Adapter, node: StartingNode, key: str = "start"
     """
     words = expand_start_command(adapter, node, key)
     files = expand_config_files(adapter, node)
-    words = [path if (path := f"{node.data}/{word}") in files else word for word in words]
+    words = [own if (own := f"{node.data}/{word}") in files else word for word in words]
     # Resolve files next to the adapter, independently of the working directory.
     # Unlike `Path.is_file`, `isfile` accepts a word that is too long for a file name, such as a script.
     words = [str(path) if os.path.isfile(path := adapter.folder / word) else word for word in words]  # noqa: PTH113

@@ -40,8 +40,12 @@ def read_services(adapter: Adapter) -> dict[str, Adapter]:
     """Return the services by name, in the order in which they start. Raises `UserError`."""
     given = adapter.get("services")
     # With a Compose file, the key lists those of its services that clients connect to.
-    if not isinstance(given, Mapping) or adapter.get("compose") is not None:
+    if given is None or adapter.get("compose") is not None:
         return {}
+    if not isinstance(given, Mapping):
+        if not adapter.protocol:  # Earlier releases ignored a list.
+            return {}
+        raise UserError(f"{adapter.path}: services: expected a table for each service, got {given!r}")
     services = {}
     for name, keys in given.items():
         try:

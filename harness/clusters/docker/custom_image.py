@@ -82,7 +82,7 @@ class CustomImageNode(DockerNode):
         is_new = self._container is None
         if is_new:
             self._container = await asyncio.to_thread(self._create_from_image, container)
-            if container.init_command or container.config_files:
+            if container.needs_data:
                 await self.ask("create_data")
         await asyncio.to_thread(_write_files, self._container, container.config_files)
         if is_new and container.init_command:

@@ -85,6 +85,7 @@ def test_other_ports_avoid_the_fixed_ones(plan):
     ("text", "error"),
     [
         ('services.s3 = "true"', "services.s3: expected a table"),
+        ('services = ["s3"]', "services: expected a table"),
         ("[services.s3]", "services.s3: does not define how to start"),
         ('services.s3.strat = "true"', "services.s3: unknown key 'strat'"),
         ('services.s3.start = " "', "services.s3.start: expected a command line"),
