@@ -65,6 +65,8 @@ class AiokafkaLog:
         """
         self.negotiates_init = False
         """Whether producers prefer a recent InitProducerId. Some brokers list version 0 but reject it."""
+        self.verifies_end_offsets = False
+        """Whether `read_committed` consumers compare end offsets with a fetch (see `stable_offsets`)."""
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
@@ -174,6 +176,7 @@ class AiokafkaLog:
             consumer = kip890.Consumer(**options)
             consumer.detects_truncation = self._config[DETECT_TRUNCATION]
             consumer.verifies_out_of_range = self._config["verify.out.of.range"]
+            consumer.verifies_end_offsets = self.verifies_end_offsets
         if self._limits is not None:
             vary_fetch_limits(consumer._client, self._limits)
         return consumer

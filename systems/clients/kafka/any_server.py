@@ -85,6 +85,7 @@ class KafkaProtocol(WireProtocol):
     def __init__(self) -> None:
         self._names: dict[int, str] = {}
         self._transaction_version = 0
+        self._uses_transactions = False
 
     def get_size_defaults(self, count: int) -> Mapping[str, Any]:
         return {REPLICAS.name: min(count, int(REPLICAS.default))}
@@ -113,6 +114,7 @@ class KafkaProtocol(WireProtocol):
         )
         log.adapt_topic_config = lambda given: {**given, **_parse_topic_config(config)}
         log.negotiates_init = True
+        log.verifies_end_offsets = self._uses_transactions
         return log
 
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
@@ -123,6 +125,7 @@ class KafkaProtocol(WireProtocol):
     ) -> Sequence[Feature]:
         from .features import FeatureTrial
 
+        self._uses_transactions = "log-transactions" in capabilities
         with closing(BrokerProbe(cluster.address(cluster.members[0], client=PROBE_HOST))) as broker:
             try:
                 versions = await broker.read_versions()

@@ -11,6 +11,8 @@
 - OUT_OF_ORDER_SEQUENCE_NUMBER starts a new epoch (KIP-360) and does not block the sender forever. Several
   requests can be in flight to one broker (see `pipelining`).
 - An acknowledgement with the base offset -1 yields no offsets. aiokafka would count the records from there.
+- Null records in a fetch response mean that there are none. aiokafka can take them for a record that is too
+  large, and then skips an offset.
 - A rejected commit can be followed by an abort, after which the producer continues.
 - OFFSET_OUT_OF_RANGE from a possibly stale leader does not reset the position (see `stale_leaders`).
 - A connection failure during coordinator lookup is retried and does not stop the sender.
@@ -24,6 +26,7 @@ import asyncio
 import collections
 import itertools
 import logging
+from functools import partial
 from typing import Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
@@ -48,7 +51,8 @@ from aiokafka.util import create_future
 
 from .pipelining import Accumulator, PipeliningSender, ProduceHandler
 from .protocol import EndTxn, InitProducerId, OffsetFetch, TxnOffsetCommit
-from .stale_leaders import StaleLeaderFilter
+from .stable_offsets import limit_to_stable
+from .stale_leaders import FETCH, StaleLeaderFilter
 from .truncation import TruncationDetector
 
 log = logging.getLogger(__name__)
@@ -358,6 +362,7 @@ class Consumer(AIOKafkaConsumer):
     detects_truncation = False
     """Whether it compares leader epochs (KIP-320). Set this before `start`."""
     verifies_out_of_range = True
+    verifies_end_offsets = False
     _truncation: TruncationDetector | None = None
 
     def seek(self, partition: TopicPartition, offset: int) -> None:
@@ -366,6 +371,7 @@ class Consumer(AIOKafkaConsumer):
             self._truncation.forget(partition)
 
     async def start(self) -> None:
+        self._client.send = partial(_replace_null_records, self._client.send)
         self._client.send = StaleLeaderFilter(
             self._client, self._client._retry_backoff, verifies=self.verifies_out_of_range
         ).send
@@ -376,6 +382,13 @@ class Consumer(AIOKafkaConsumer):
         await super().start()
         if self._group_id is not None:
             self._coordinator._do_fetch_commit_offsets = self._fetch_stable_offsets
+
+    async def end_offsets(self, partitions: Any) -> Any:
+        ends = await super().end_offsets(partitions)
+        if not self.verifies_end_offsets or self._isolation_level != "read_committed":
+            return ends
+        limited = await asyncio.gather(*(limit_to_stable(self._client, *each) for each in ends.items()))
+        return dict(zip(ends, limited, strict=True))
 
     async def _fetch_stable_offsets(self, partitions: Any) -> dict[Any, OffsetAndMetadata]:
         by_topic = collections.defaultdict(list)
@@ -401,6 +414,14 @@ class Consumer(AIOKafkaConsumer):
         if error in (kafka.NotCoordinatorForGroupError, kafka.GroupCoordinatorNotAvailableError):
             self._coordinator.coordinator_dead()
         raise error()
+
+
+async def _replace_null_records(send: Any, node_id: int, request: Any, **options: Any) -> Any:
+    response = await send(node_id, request, **options)
+    if response is not None and response.API_KEY == FETCH:
+        for _, parts in response.topics:
+            parts[:] = [(*part[:-1], b"") if part[-1] is None else part for part in parts]
+    return response
 
 
 def _get_partition_error_code(answer: tuple[Any, ...], version: int) -> int:
