@@ -35,8 +35,6 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     volumes: tuple[str, ...] = ()
     """The container paths of named and anonymous volumes, which start with the image's files."""
     hostname: str = ""
-    needs_data: bool = False
-    """True if the node's data directory must exist before the container starts."""
     init_command: tuple[str, ...] = ()
     """The command of a container that runs first whenever the node's disk is new, with the same volumes."""
     config_files: Mapping[str, str] = {}

@@ -134,8 +134,6 @@ def configure_container(adapter: Adapter, node: StartingNode) -> Container:
     made = get_container_template(adapter, node.name)
     made = msgspec.structs.replace(
         made,
-        # The server of an older adapter may insist on creating the directory itself.
-        needs_data=any((adapter.protocol, adapter.service, adapter.get(INIT), adapter.get("config_files"))),
         init_command=tuple(expand_start_command(adapter, node, INIT)) if adapter.get(INIT) else (),
         config_files=expand_config_files(adapter, node),
     )

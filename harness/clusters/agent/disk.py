@@ -38,11 +38,6 @@ class Disk:
         if (self.beside / JOURNAL).exists():
             await asyncio.to_thread(mark_all_files_durable, self.data, self.beside)
 
-    async def on_create_data(self) -> None:
-        """Create the data directory for a container, whose user only its image knows."""
-        self.data.mkdir(exist_ok=True)
-        self.data.chmod(0o777)
-
     async def on_wipe(self) -> tuple[int, bool]:
         """Delete all data. Return the number of bytes deleted and whether the deletion was complete."""
         lost = sum(path.stat().st_size for path in self.data.rglob("*") if path.is_file())

@@ -82,8 +82,6 @@ class CustomImageNode(DockerNode):
         is_new = self._container is None
         if is_new:
             self._container = await asyncio.to_thread(self._create_from_image, container)
-            if container.needs_data:
-                await self.ask("create_data")
         await asyncio.to_thread(_write_files, self._container, container.config_files)
         if is_new and container.init_command:
             await asyncio.to_thread(self._initialize, container)
