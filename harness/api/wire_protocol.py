@@ -2,7 +2,7 @@
 in the entry point group `chaos.protocols`.
 
 A protocol has the clients, the health check, the discovery of leaders and the faults at requests. It knows no
-server, so only the settings of its clients can permit an anomaly.
+server, so only the settings of its clients and what an adapter states can permit an anomaly.
 """
 
 from __future__ import annotations

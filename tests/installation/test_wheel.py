@@ -40,6 +40,9 @@ def test_one_package_with_all_its_files(installed: Installed) -> None:
         f"chaos_harness/{name}"
         for name in (*tracked, *(path.name for path in ROOT.glob("src/chaos_harness/*.*")))
     } <= names
+    assert {
+        f"chaos_harness/harness/drivers/librdkafka/{n}.py" for n in ("confluent_driver", "protocol")
+    } <= names
     assert "Author: The chaos authors" in metadata
     assert "vendor/uplot/LICENSE" in metadata
     assert "chaos test --nemesis partition --workload eos" in metadata
