@@ -139,7 +139,8 @@ class Spec(msgspec.Struct, frozen=True, kw_only=True):
     driver: Annotated[
         str,
         OptionInfo(
-            help="Program that performs the operations with its own client library (see `chaos new driver`).",
+            help="Program that performs the operations with its own client library (see `chaos new driver`), "
+            "or `librdkafka`.",
             metavar="COMMAND",
         ),
     ] = ""

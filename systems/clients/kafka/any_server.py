@@ -195,8 +195,8 @@ class KafkaProtocol(WireProtocol):
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         yield from guarantees.list_producer_costs(config)
         if config[DURABILITY.name] == "write" and 2 * strain.without_power > config[REPLICAS.name]:
-            # Only a setting of the server can prevent the loss.
-            yield Cost(DURABILITY.name, "write", None, (Cause.GONE,))
+            note = "this only describes the server, so make the server fsync first"
+            yield Cost(DURABILITY.name, "write", "fsync", (Cause.GONE,), note=note)
         yield from guarantees.list_isolation_costs(config)
         yield from guarantees.list_consumer_costs(config)
 

@@ -25,7 +25,7 @@ from tests.workloads.corrupted.kafka_wire import (
 
 pytestmark = pytest.mark.long
 
-METADATA = 3
+METADATA, INIT_PRODUCER_ID = 3, 22
 RUN_S = 6
 DELAY_S = 3
 WORKLOADS = ("produce", "txn", "eos", "group")
@@ -194,6 +194,16 @@ def test_late_visibility_is_otherwise_a_loss(run):
 )
 def test_offsets_may_be_inexact_if_that_is_stated(run, workload, exact, expected):
     assert expected in run(workload, [kafka_cases.acknowledge_next_offset], {EXACT_OFFSETS.name: exact})
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("workload", ["produce", "group"])
+def test_a_broker_needs_no_idempotence(run, workload):
+    @on_response(INIT_PRODUCER_ID)
+    def reject(call, response):
+        response.error_code = ErrorCode.unsupported_version.value
+
+    assert run(workload, [reject], {"enable.idempotence": False}) == {"valid"}
 
 
 def test_weaker_guarantees_do_not_excuse_a_loss(run):
