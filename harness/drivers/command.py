@@ -32,7 +32,7 @@ def resolve_command(command: str) -> list[str]:
     if command != LIBRDKAFKA or shutil.which(command):
         return split_command(command)
     if find_spec("confluent_kafka") is None:
-        raise UserError(f"driver `{command}` needs confluent-kafka: pip install 'chaos-harness[librdkafka]'")
+        raise UserError(f"driver `{command}` needs another Python package: pip install confluent-kafka")
     here = Path(__file__).resolve().parent
     # The wheel has a copy of the example.
     folder = here / LIBRDKAFKA if (here / LIBRDKAFKA).is_dir() else here.parents[1] / _EXAMPLES
