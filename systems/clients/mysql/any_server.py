@@ -2,53 +2,77 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import asyncio
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
 from ....harness.api.cluster import Cluster
 from ....harness.api.node import Address
 from ....harness.api.wire_protocol import PROBE_HOST
-from ..sql.any_server import SqlProtocol, declare_settings, format_isolation
+from ..sql import settings as sql
+from ..sql.any_server import SqlProtocol
 from ..sql.database import Connection, Database
+from ..sql.forms import CONCATENATIONS, PLAIN_WRITE, list_fallbacks
+from ..store_protocol import HEALTH_S
+from . import APPEND, UPSERT, WRITE
 
 
 class MySqlProtocol(SqlProtocol):
     port = 3306
-    settings = declare_settings(user="root", database="chaos")
+    settings = sql.declare_settings(user="root", database="chaos")
     client_modules = ("aiomysql",)
     extra = "mysql"
     read_only_query = "SELECT @@read_only"
+    candidates: Mapping[str, Sequence[str]] = {
+        sql.BEGIN.name: (
+            "SET SESSION TRANSACTION ISOLATION LEVEL {level}; BEGIN",
+            "SET TRANSACTION ISOLATION LEVEL {level}; START TRANSACTION",
+        ),
+        sql.TEXT_TYPE.name: ("LONGTEXT", "TEXT", "VARCHAR(16000)"),
+        sql.WRITE.name: (WRITE, *list_fallbacks(UPSERT, PLAIN_WRITE)),
+        sql.APPEND.name: (APPEND, *list_fallbacks(UPSERT, *CONCATENATIONS)),
+    }
     _has_database = False
 
-    def get_database(self) -> Database:
+    def get_driver(self) -> Database:
         from .database import MYSQL
 
         return MYSQL
 
     async def connect(self, address: Address, config: Mapping[str, Any]) -> Connection:
+        from pymysql.constants import CLIENT
+
         from .database import open_connection
 
         return await open_connection(
             address,
             user=config["sql.user"],
-            db=config["sql.database"],
-            autocommit=False,
-            init_command=f"SET SESSION TRANSACTION {format_isolation(config)}",
+            password=config[sql.PASSWORD.name],
+            db=config["sql.database"] or None,
+            autocommit=True,
+            client_flag=CLIENT.FOUND_ROWS,  # An UPDATE that changes nothing must not lead to an INSERT.
         )
 
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
-        from .database import ERRORS, open_connection
+        # The error matters only if the cluster is unhealthy, because a server may have one fixed database.
+        error = "" if self._has_database else await self._create_database(cluster, config)
+        lacking = await super().check_health(cluster, config)
+        self._has_database = not (error and lacking)
+        return lacking if self._has_database or error in lacking else f"{lacking}; CREATE DATABASE: {error}"
 
-        if not self._has_database:
-            name = config["sql.database"].replace("`", "``")
-            address = cluster.address(cluster.members[0], client=PROBE_HOST)
+    async def _create_database(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        """Create the database at the first node that allows it. Return the last error if none does."""
+        from .database import ERRORS
+
+        name, why = config["sql.database"].replace("`", "``"), ""
+        for node in cluster.members:
+            address = cluster.address(node, client=PROBE_HOST)
             try:
-                with closing(
-                    await open_connection(address, user=config["sql.user"], autocommit=True)
-                ) as connection:
-                    await connection.execute(f"CREATE DATABASE IF NOT EXISTS `{name}`")
+                with closing(await self.connect(address, {**config, "sql.database": ""})) as connection:
+                    async with asyncio.timeout(HEALTH_S):
+                        await connection.execute(f"CREATE DATABASE IF NOT EXISTS `{name}`")
+                return ""
             except (*ERRORS, OSError) as error:
-                return f"CREATE DATABASE at {cluster.members[0]}: {str(error) or 'no response'}"
-            self._has_database = True
-        return await super().check_health(cluster, config)
+                why = str(error) or "no response"
+        return why

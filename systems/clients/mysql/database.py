@@ -10,19 +10,17 @@ from typing import Any
 import aiomysql
 from pymysql.constants import ER
 
-from ..sql.database import ITEMS, Database, Dialect, convert_placeholders
+from ..sql.database import Database, Dialect, convert_placeholders
+from . import APPEND, WRITE
 
 CONNECT_S = 2.0
 ERRORS = (aiomysql.MySQLError, EOFError)
 ABORTED = (ER.LOCK_DEADLOCK, ER.CHECKREAD)
 """The codes of a deadlock or failed Galera certification, and of a row that changed since the snapshot."""
-_UPSERT = f"INSERT INTO {ITEMS} (k, v) VALUES (?, ?) ON DUPLICATE KEY UPDATE v ="
 MYSQL = Database(
     errors=ERRORS,
     is_aborted=lambda error: bool(error.args) and error.args[0] in ABORTED,
-    dialect=Dialect(
-        text_type="LONGTEXT", write=f"{_UPSERT} VALUES(v)", append=f"{_UPSERT} CONCAT(v, VALUES(v))"
-    ),
+    dialect=Dialect(text_type="LONGTEXT", write=WRITE, append=APPEND),
 )
 
 

@@ -2,41 +2,47 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ....harness.api.node import Address
-from ..sql.any_server import SqlProtocol, declare_settings, format_isolation
+from ..sql import settings as sql
+from ..sql.any_server import SqlProtocol
 from ..sql.database import Connection, Database
-from . import IS_STANDBY
-
-CONNECT_S = 2.0
+from ..sql.forms import CONCATENATIONS, PLAIN_WRITE, list_fallbacks
+from . import APPEND, IS_STANDBY, UPSERT, WRITE
 
 
 class PostgresProtocol(SqlProtocol):
     port = 5432
-    settings = declare_settings(user="postgres", database="postgres")
-    client_modules = ("asyncpg",)
+    settings = sql.declare_settings(user="postgres", database="postgres")
+    client_modules = ("pg8000",)
     extra = "postgres"
     read_only_query = IS_STANDBY
+    candidates: Mapping[str, Sequence[str]] = {
+        sql.BEGIN.name: (
+            "BEGIN ISOLATION LEVEL {level}",
+            "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}; BEGIN",
+            "BEGIN; SET TRANSACTION ISOLATION LEVEL {level}",
+        ),
+        sql.TEXT_TYPE.name: ("TEXT", "VARCHAR"),
+        sql.WRITE.name: (WRITE, *list_fallbacks(UPSERT, PLAIN_WRITE)),
+        sql.APPEND.name: (APPEND, *list_fallbacks(UPSERT, *CONCATENATIONS)),
+    }
 
-    def get_database(self) -> Database:
-        from .database import POSTGRESQL
+    def get_driver(self) -> Database:
+        from .simple_query import DRIVER
 
-        return POSTGRESQL
+        return DRIVER
 
     async def connect(self, address: Address, config: Mapping[str, Any]) -> Connection:
-        import asyncpg
+        from .simple_query import SimpleConnection
 
-        from .database import PostgresConnection
-
-        connection = await asyncpg.connect(
-            host=address.host,
-            port=address.port,
+        connection = SimpleConnection()
+        await connection.open(
+            address,
             user=config["sql.user"],
-            password="",  # With None, asyncpg would send the one in PGPASSWORD or ~/.pgpass.
+            password=config[sql.PASSWORD.name],
             database=config["sql.database"],
-            ssl=False,
-            timeout=CONNECT_S,
         )
-        return PostgresConnection(connection, f"BEGIN {format_isolation(config)}")
+        return connection

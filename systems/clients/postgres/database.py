@@ -8,10 +8,9 @@ from typing import Any
 import asyncpg
 
 from ..sql.database import ITEMS, Database, Dialect, convert_placeholders
+from . import APPEND, WRITE
 
 READ = f"SELECT v FROM {ITEMS} WHERE k = ?"
-WRITE = f"INSERT INTO {ITEMS} (k, v) VALUES (?, ?) ON CONFLICT (k) DO UPDATE SET v = EXCLUDED.v"
-APPEND = f"INSERT INTO {ITEMS} (k, v) VALUES (?, ?) ON CONFLICT (k) DO UPDATE SET v = {ITEMS}.v || EXCLUDED.v"
 ABORTED = (
     asyncpg.SerializationError,
     asyncpg.DeadlockDetectedError,

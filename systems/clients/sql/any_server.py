@@ -1,35 +1,39 @@
-"""What the protocols `postgres` and `mysql` share: clients that avoid read-only nodes."""
+"""What the protocols `postgres` and `mysql` share: trials of the server's SQL, and clients that avoid
+read-only nodes.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import shlex
 from abc import abstractmethod
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from typing import Any
 
+from ....harness.api.capabilities import DefiniteFailure, Indeterminate
 from ....harness.api.cluster import Cluster
+from ....harness.api.errors import UserError
+from ....harness.api.history.history import History
+from ....harness.api.masking import register_public_names
 from ....harness.api.node import Address
-from ....harness.api.settings import Scope, Setting
+from ....harness.api.results import Anomaly
+from ....harness.api.topology import Topology
+from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature
 from ..session import client_host_number
-from ..store_protocol import POLL_S, PROBE, REPLICA, StoreProtocol
+from ..store_protocol import FAILURES, HEALTH_S, POLL_S, PROBE, REPLICA, StoreProtocol
 from .client import CAPABILITIES, SqlClient
-from .database import Connection, Database
+from .configured import ConfiguredConnection, SqlError, describe_database
+from .database import ELEMENTS, Connection, Database
+from .forms import Forms
+from .settings import ABORT_ERROR, APPEND, BEGIN, TEXT_TYPE, WRITE
 
-
-def declare_settings(user: str, database: str) -> tuple[Setting, ...]:
-    client = Scope("client")
-    levels = ("read-committed", "repeatable-read", "serializable")
-    return (
-        client("isolation", "serializable", "Isolation level of every transaction", choices=levels),
-        client("sql.user", user, "The user who connects, without a password"),
-        client("sql.database", database, "The database in which the tables are created"),
-    )
-
-
-def format_isolation(config: Mapping[str, Any]) -> str:
-    return f"ISOLATION LEVEL {config['isolation'].replace('-', ' ').upper()}"
+LOGIN_HINT = "the login is set by sql.user, sql.password and sql.database"
+FORMS_NEEDED = {"interactive-transactions": (TEXT_TYPE, WRITE), "transactions": (TEXT_TYPE, WRITE, APPEND)}
+LONG_VALUE = "x" * 1000
 
 
 class SqlProtocol(StoreProtocol):
@@ -37,44 +41,152 @@ class SqlProtocol(StoreProtocol):
     probed = "sets"
     read_only_query: str
     """A query whose result is true at a replica."""
+    candidates: Mapping[str, Sequence[str]]
+    """The values to try for each setting that holds SQL, starting with that of the original server. Each
+    value of `sql.begin` must name the level, because the history is checked against it.
+    """
+    rolls_back = False
+    """True once ROLLBACK has undone a statement."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._forms = Forms(self.candidates)
 
     @abstractmethod
-    def get_database(self) -> Database: ...
+    def get_driver(self) -> Database: ...
 
     @abstractmethod
-    async def connect(self, address: Address, config: Mapping[str, Any]) -> Connection: ...
+    async def connect(self, address: Address, config: Mapping[str, Any]) -> Connection:
+        """Return a connection in autocommit mode."""
 
     async def connect_to_primary(self, address: Address, config: Mapping[str, Any]) -> Connection | None:
         """Return a connection, or None if the node is a replica."""
+        driver = self.get_driver()
+        try:
+            connection = ConfiguredConnection(await self.connect(address, config), driver, config)
+        except driver.errors as error:
+            raise SqlError(f"no connection: {error}") from None
         with contextlib.ExitStack() as cleanup:
-            connection = cleanup.enter_context(closing(await self.connect(address, config)))
-            with contextlib.suppress(
-                *self.get_database().errors
-            ):  # A server without replicas may not know it.
-                if any(row[0] in (1, "1", "ON") for row in await connection.fetch(self.read_only_query)):
+            cleanup.callback(connection.close)
+            try:
+                if any(row[0] in (1, "1", "ON", "t") for row in await connection.fetch(self.read_only_query)):
                     return None
-            await connection.rollback()
+            except SqlError:  # A server without replicas may not know the query, but must still respond.
+                await connection.fetch("SELECT 1")
             cleanup.pop_all()
             return connection
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str:
-        try:
-            connection = await self.connect_to_primary(address, config)
-        except self.get_database().errors as error:
-            raise ConnectionError(f"{error} (with sql.user={config['sql.user']})") from None
-        if connection is None:
+        if (connection := await self.connect_to_primary(address, config)) is None:
             return REPLICA
         connection.close()
         return "primary"
 
+    def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
+        register_public_names([config["sql.user"]])  # A default password is often the user's name.
+
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
-        return _Client(self, cluster, host, config)
+        return _Client(self, cluster, host, self._forms.fill(config))
+
+    async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        if BEGIN.name not in self._forms.chosen:
+            try:
+                (await self._connect_anywhere(cluster, config)).close()
+            except OSError as error:
+                return f"{str(error) or 'no response'} ({LOGIN_HINT})"
+            if errors := await self._forms.choose(BEGIN.name, config, partial(self._try_begin, cluster)):
+                return f"{errors}, for example to BEGIN if the server has only one isolation level"
+        return await super().check_health(cluster, config)
 
     async def write_probe(self, client: Any, number: int) -> None:
         await client.add(PROBE, str(number))
 
     async def has_probe(self, client: Any, number: int) -> bool:
         return str(number) in await client.members(PROBE)
+
+    async def try_features(
+        self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]
+    ) -> Sequence[Feature]:
+        try_rollback = partial(self._try_rollback, cluster, self._forms.fill(config))
+        no_rollback = await try_rollback() and await try_rollback()  # One failure may be due to an election.
+        self.rolls_back = not no_rollback
+        features = list(await super().try_features(cluster, config, capabilities.difference(FORMS_NEEDED)))
+        for capability in sorted(capabilities.intersection(FORMS_NEEDED)):
+            error = no_rollback
+            for setting in FORMS_NEEDED[capability]:
+                trial = partial(self._try_form, setting.name, cluster)
+                error = error or await self._forms.choose(setting.name, config, trial)
+            features.append(Feature(capability, frozenset({capability}), error))
+        options = {
+            name: f"--set {name}={shlex.quote(self._forms.chosen[name])}" for name in self._forms.rejected
+        }
+        if options and config.get("client.processes"):
+            raise UserError(
+                f"client.processes: other processes do not detect the SQL of the server: "
+                f"add {' '.join(options.values())}"
+            )
+        return features + [
+            Feature(f"usual form of {name}", frozenset({name}), f"{error}. The clients use {options[name]}")
+            for name, error in self._forms.rejected.items()
+        ]
+
+    async def _connect_anywhere(self, cluster: Cluster, config: Mapping[str, Any]) -> Connection:
+        async with asyncio.timeout(HEALTH_S):
+            return await _Client(self, cluster, PROBE_HOST, config).connect()
+
+    async def _try_begin(self, cluster: Cluster, config: Mapping[str, Any]) -> None:
+        with closing(await self._connect_anywhere(cluster, config)) as connection:
+            async with asyncio.timeout(HEALTH_S):
+                await connection.begin()
+                await connection.commit()
+
+    async def _try_rollback(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
+        """Return why transactions cannot be rolled back, or an empty string."""
+        key = f"{PROBE}-{next(self._numbers)}"
+        try:
+            with closing(await self._connect_anywhere(cluster, config)) as connection:
+                async with asyncio.timeout(config[PROBE_TIMEOUT.name] / 1000):
+                    await connection.begin()
+                    await connection.execute(f"INSERT INTO {ELEMENTS} (k, e) VALUES (?, ?)", key, "1")
+                    await connection.rollback()
+                    kept = await connection.fetch(f"SELECT e FROM {ELEMENTS} WHERE k = ?", key)
+        except FAILURES as error:
+            return f"a transaction with ROLLBACK: {str(error) or 'no response'}"
+        return f"ROLLBACK did not undo an INSERT (see the setting {BEGIN.name})" if kept else ""
+
+    async def _try_form(self, name: str, cluster: Cluster, config: Mapping[str, Any]) -> None:
+        """Use a setting, and check the result, because the same SQL can have another meaning here."""
+        client = SqlClient(describe_database(config), partial(self._connect_anywhere, cluster, config))
+        key, values = f"{PROBE}-{next(self._numbers)}", ["first", LONG_VALUE]
+        try:
+            async with asyncio.timeout(config[PROBE_TIMEOUT.name] / 1000):
+                if name == TEXT_TYPE.name:
+                    await client.prepare()
+                    return
+                for value in values:
+                    await client.transact([("w" if name == WRITE.name else "append", key, value)])
+                ((_, _, read),) = await client.transact([("r", key, None)])
+        except (ValueError, UserError) as error:
+            raise SqlError(f"`{config[name]}`: {error}") from None
+        finally:
+            await client.close()
+        if read != (values[-1] if name == WRITE.name else values):
+            raise SqlError(f"`{config[name]}` ran twice, and left the wrong value {read!r:.40}")
+
+    def describe_doubts(
+        self,
+        capabilities: Collection[str],
+        config: Mapping[str, Any],
+        history: History,
+        anomalies: Sequence[Anomaly],
+    ) -> Iterator[str]:
+        if history.injected_faults or FORMS_NEEDED.keys().isdisjoint(capabilities):
+            return
+        for error, count in Counter(str(op.error) for op in history.ops if op.type == "info").most_common(1):
+            yield (
+                f"without any fault, the outcome was unknown after this error (×{count}): {error}. "
+                f"If it proves a rollback, quote the server's words in --set {ABORT_ERROR.name}"
+            )
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return f"{config['isolation']} transactions; no acknowledged commit is lost"
@@ -84,7 +196,7 @@ class _Client(SqlClient):
     """Starts at its host's node, and moves on if that node is a replica or the connection fails."""
 
     def __init__(self, protocol: SqlProtocol, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
-        super().__init__(protocol.get_database(), self._connect)
+        super().__init__(describe_database(config), self.connect)
         self._protocol = protocol
         self._cluster = cluster
         self._host = host
@@ -99,7 +211,25 @@ class _Client(SqlClient):
         while await self._protocol.check_health(self._cluster, self._config):  # noqa: ASYNC110
             await asyncio.sleep(POLL_S)
 
-    async def _connect(self) -> Connection:
+    async def add(self, key: str, element: str) -> None:
+        with self._doubt_failure():
+            await super().add(key, element)
+
+    async def remove(self, key: str, element: str) -> None:
+        with self._doubt_failure():
+            await super().remove(key, element)
+
+    @contextlib.contextmanager
+    def _doubt_failure(self) -> Iterator[None]:
+        """On a server that ignores BEGIN, a statement can take effect although COMMIT was never sent."""
+        try:
+            yield
+        except DefiniteFailure as error:
+            if self._protocol.rolls_back:
+                raise
+            raise Indeterminate(str(error)) from None
+
+    async def connect(self) -> Connection:
         members = self._cluster.members
         for _ in members:
             self.node = members[self._turn % len(members)]

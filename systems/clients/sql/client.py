@@ -127,7 +127,7 @@ class _Session:
         return result
 
     async def drop_table(self, table: str) -> None:
-        await _execute_and_commit(await self._get_connection(), f"DROP TABLE IF EXISTS {table}")
+        await self._change_schema(await self._get_connection(), f"DROP TABLE IF EXISTS {table}")
         self._known_tables.discard(table)
 
     def disconnect(self) -> None:
@@ -151,10 +151,22 @@ class _Session:
             await connection.fetch(f"SELECT k FROM {table} WHERE 1 = 0")
         except self._database.errors:
             await connection.rollback()
-            await _execute_and_commit(connection, self._database.dialect.build_create_statement(table))
+            await self._change_schema(connection, self._database.dialect.build_create_statement(table))
         else:
             await connection.rollback()
         self._known_tables.add(table)
+
+    async def _change_schema(self, connection: Connection, statement: str) -> None:
+        if self._database.autocommits:
+            try:
+                await connection.execute(statement)
+            except self._errors:
+                self.disconnect()  # No ROLLBACK follows that would reveal a broken connection.
+                raise
+        else:
+            await connection.begin()
+            await connection.execute(statement)
+            await connection.commit()
 
     async def _roll_back(self) -> None:
         """Roll back the open transaction. Disconnect only if that fails, because connecting is expensive."""
@@ -200,7 +212,7 @@ class _OpenTransaction:
 
     async def _upsert(self, statement: str, new_value: str, key: str, text: str) -> None:
         if statement:
-            await self._connection.execute(statement, key, text)
+            await self._connection.execute(statement, key, *[text] * (statement.count("?") - 1))
             return
         changed = await self._connection.execute(f"UPDATE {ITEMS} SET v = {new_value} WHERE k = ?", text, key)
         if changed < 0:
@@ -211,12 +223,6 @@ class _OpenTransaction:
         if not changed:
             # If another transaction inserts the key first, this one fails, which is a definite failure.
             await self._connection.execute(f"INSERT INTO {ITEMS} (k, v) VALUES (?, ?)", key, text)
-
-
-async def _execute_and_commit(connection: Connection, statement: str) -> None:
-    await connection.begin()
-    await connection.execute(statement)
-    await connection.commit()
 
 
 def _decode_value(text: str) -> Any:

@@ -46,7 +46,10 @@ Connect = Callable[[], Awaitable[Connection]]
 
 
 class Dialect(msgspec.Struct, frozen=True, kw_only=True):
-    """The statements that differ between databases. The defaults work on most of them."""
+    """The statements that differ between databases. The defaults work on most of them.
+
+    An upsert may use its second parameter more than once.
+    """
 
     text_type: str = "TEXT"
     """The column type of a list, which can be long."""
@@ -81,6 +84,10 @@ class Database(msgspec.Struct, frozen=True, kw_only=True):
     error from `COMMIT`, the outcome is unknown.
     """
     dialect: Dialect = Dialect()
+    autocommits: bool = False
+    """True if a statement outside a transaction commits at once. Tables are then created that way, because
+    not every server can do it within a transaction.
+    """
 
 
 @lru_cache(maxsize=256)

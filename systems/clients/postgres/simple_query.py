@@ -1,0 +1,89 @@
+"""A connection that sends only simple queries, as `psql` does.
+
+asyncpg needs prepared statements and binary values, which many compatible servers lack.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import socket
+import struct
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+import pg8000.native
+
+from ....harness.adapters.single_file.threads import DedicatedThread
+from ..sql.database import Database
+
+CONNECT_S = 5.0
+ABORTED = ("40001", "40P01", "23")
+"""The SQLSTATE of a serialization failure and of a deadlock, and the class of violated constraints."""
+
+
+class QueryError(Exception):
+    def __init__(self, message: str, state: str = "") -> None:
+        super().__init__(f"{message} (SQLSTATE {state})" if state else message)
+        self.state = state
+
+
+DRIVER = Database(
+    errors=(QueryError,),
+    is_aborted=lambda error: isinstance(error, QueryError) and error.state.startswith(ABORTED),
+)
+
+
+class SimpleConnection:
+    def __init__(self) -> None:
+        self._thread = DedicatedThread("SQL connection")
+        self._socket = socket.socket()
+        self._connection: Any = None
+
+    async def open(self, address: tuple[str, int], **login: str) -> None:
+        try:
+            async with asyncio.timeout(CONNECT_S):
+                self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                await self._call(self._socket.connect, address)
+                self._connection = await self._call(
+                    partial(pg8000.native.Connection, sock=self._socket, ssl_context=False, **login)
+                )
+        except BaseException:
+            self.close()
+            raise
+
+    async def begin(self) -> None:
+        await self.execute("BEGIN")
+
+    async def execute(self, statement: str, *parameters: str) -> int:
+        await self.fetch(statement, *parameters)
+        return int(self._connection.row_count)
+
+    async def fetch(self, statement: str, *parameters: str) -> Sequence[Sequence[Any]]:
+        query, *rest = statement.split("?")
+        for parameter, text in zip(parameters, rest, strict=True):
+            query += pg8000.native.literal(parameter) + text
+        return await self._call(self._connection.run, query) or ()
+
+    async def commit(self) -> None:
+        await self.execute("COMMIT")
+
+    async def rollback(self) -> None:
+        await self.execute("ROLLBACK")
+
+    def close(self) -> None:
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_RDWR)  # This also ends a call that is waiting.
+        self._socket.close()
+        self._thread.stop()
+
+    async def _call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        try:
+            return await self._thread.call(function, *arguments)
+        except pg8000.native.DatabaseError as error:
+            fields = error.args[0]
+            raise QueryError(" ".join(fields.get("M", "").split()), fields.get("C", "")) from None
+        except (pg8000.native.Error, LookupError, ValueError, struct.error) as error:
+            self.close()  # The rest of this response could be mistaken for the next one.
+            raise QueryError(f"{type(error).__name__}: {error}") from None
