@@ -21,12 +21,15 @@ QUEUE = client(
 )
 CONFIRMS = client("amqp.confirms", True, "Whether publishers wait for a confirmation")
 TIMEOUT = client("amqp.timeout.ms", 5_000, "How long a client waits for a response", minimum=1)
+USER = client("amqp.user", "guest", "The user who connects")
+PASSWORD = client("amqp.password", "", "The password of amqp.user; if empty, guest")
+VHOST = client("amqp.vhost", "/", "The virtual host of the queues")
 
 
 class AmqpProtocol(SafeSettings, StoreProtocol):
     capabilities = AmqpSystem.capabilities
     port = 5672
-    settings = (QUEUE, CONFIRMS, TIMEOUT)
+    settings = (QUEUE, CONFIRMS, TIMEOUT, USER, PASSWORD, VHOST)
     client_modules = (AmqpSystem.client_module,)
     extra = AmqpSystem.extra
     has_leaders = False
@@ -38,7 +41,8 @@ class AmqpProtocol(SafeSettings, StoreProtocol):
         from .client import AmqpMessages
 
         renamed = {each.name.replace("amqp.", "rabbitmq."): config[each.name] for each in self.settings}
-        return AmqpMessages(cluster, host, renamed)
+        login = (config[USER.name], config[PASSWORD.name] or "guest")
+        return AmqpMessages(cluster, host, renamed, login, config[VHOST.name])
 
     async def write_probe(self, client: Any, number: int) -> None:
         await client.send(PROBE, str(number))

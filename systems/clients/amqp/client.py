@@ -24,11 +24,19 @@ The limit is set out of reach, because RabbitMQ 3 rejects the value -1 that disa
 
 
 class AmqpMessages:
-    def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        host: str,
+        config: Mapping[str, Any],
+        login: tuple[str, str] | None = None,
+        vhost: str = "/",
+    ) -> None:
         self._places = [cluster.address(node.name, client=host) for node in cluster.topology.nodes]
         self._at = int("".join(c for c in host if c.isdigit()) or 0)
         self._arguments = QUORUM_ARGUMENTS if config["rabbitmq.queue"] == "quorum" else None
-        self._user, self._password = get_login(cluster.credentials)
+        self._user, self._password = login or get_login(cluster.credentials)
+        self._vhost = vhost
         self._confirms = bool(config["rabbitmq.confirms"])
         self._timeout_s = int(config["rabbitmq.timeout.ms"]) / 1000
         self._connection: Any = None
@@ -54,6 +62,7 @@ class AmqpMessages:
                         port=port,
                         login=self._user,
                         password=self._password,
+                        virtualhost=self._vhost,
                         timeout=self._timeout_s,
                     )
                     # Without on_return_raises, an unroutable message is returned but still confirmed.
@@ -93,8 +102,11 @@ class AmqpMessages:
 
     async def acknowledge(self, queue: str, receipt: Any) -> None:
         await self._await_broker_response(receipt.ack())
-        # The server does not reply to an acknowledgement, so wait for the reply to a later request.
-        await self._await_broker_response(self._channel.declare_queue(queue, passive=True))
+        # The server does not reply to an acknowledgement, so wait for the reply to a later request. Some
+        # servers compare the properties even of a passive declaration.
+        await self._await_broker_response(
+            self._channel.declare_queue(queue, passive=True, durable=True, arguments=self._arguments)
+        )
 
     async def _switch_to_next_node(self) -> None:
         self._at += 1
