@@ -4,6 +4,7 @@ runs.
 
 from __future__ import annotations
 
+import contextlib
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from ..api import registry
 from ..api.credentials import require_login
 from ..api.errors import UserError, make_unknown_name_error
 from ..campaign.exit_codes import BAD_INPUT, VALID
+from ..client_log import capture_client_log
 from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs
 from ..compose import settings as compose_settings
 from ..disk.layer import list_requirements as list_layer_requirements
@@ -144,16 +146,18 @@ def _run_system_adapter_self_test(
         settings=options.parse_key_value_settings(settings),
         driver=driver,
     )
-    findings = plan.backend.run(
-        lambda cluster: run_self_tests(plan, capabilities, cluster),
-        system=plan.system,
-        topology=plan.topology,
-        config=require_login(plan.spec.config, plan.system),
-        bugs=frozenset(),
-        seed=0,
-        folder=None,
-    )
     adapter = getattr(plan.system, "adapter", None)
+    # The log of a bundled client would bury the result, but that of the user's own client may explain it.
+    with contextlib.nullcontext() if adapter and adapter.capabilities else capture_client_log(None):
+        findings = plan.backend.run(
+            lambda cluster: run_self_tests(plan, capabilities, cluster),
+            system=plan.system,
+            topology=plan.topology,
+            config=require_login(plan.spec.config, plan.system),
+            bugs=frozenset(),
+            seed=0,
+            folder=None,
+        )
     able = [
         (name, workload)
         for name, workload in registry.load_available("workloads")

@@ -76,7 +76,10 @@ class StoreProtocol(WireProtocol):
                 step = f"a read at {node}"
                 async with self._connect(cluster, node, config) as client:
                     while not await self.has_probe(client, number):
-                        step = f"{node} lacks a write to {writer}, so the nodes may not form one cluster"
+                        step = (
+                            f"{node} lacks a write to {writer}, so the nodes may not form one cluster "
+                            "(to test a single server, pass --nodes 1)"
+                        )
                         await asyncio.sleep(POLL_S)
         except FAILURES as error:
             return f"{step}: {str(error) or 'timed out'}"
@@ -118,7 +121,7 @@ class StoreProtocol(WireProtocol):
     async def _explain(self, capability: str, cluster: Cluster, config: Mapping[str, Any]) -> str:
         """Return why a capability does not work, or an empty string."""
         client = self.client(CLIENT_OF.get(capability, capability), cluster, PROBE_HOST, config)
-        why = "no response"
+        errors = []  # The last one may only say that its node does not lead.
         try:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(config[PROBE_TIMEOUT.name] / 1000):
@@ -128,10 +131,10 @@ class StoreProtocol(WireProtocol):
                             await self.try_capability(capability, client, f"{PROBE}-{next(self._numbers)}")
                             return ""
                         except FAILURES as error:
-                            why = str(error) or why
+                            errors.append(str(error))
                         except (LookupError, ValueError) as error:
                             return f"a response lacks a field or has an unexpected value: {error!r}"
-            return why
+            return "; ".join(dict.fromkeys(filter(None, errors))) or "no response"
         finally:
             await client.close()
 

@@ -24,7 +24,12 @@ def trace_failures() -> Iterator[dict[str, str]]:
         try:
             response = await sent
         except Exception as error:
-            failures[name] = f"{name} got no response ({str(error) or type(error).__name__})"
+            # aiokafka closes the connection if it cannot decode a response.
+            failures[name] = (
+                f"{name} got a malformed response ({str(error.__cause__)[:MAX_MESSAGE_LENGTH]})"
+                if isinstance(error.__cause__, ValueError)
+                else f"{name} got no response ({str(error) or type(error).__name__})"
+            )
             raise
         failures.pop(name, None)
         if response is not None and (code := next(_list_fields("error_code", response.SCHEMA, response), 0)):

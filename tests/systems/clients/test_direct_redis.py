@@ -140,3 +140,17 @@ def test_health_check_names_the_setting_for_followers_that_reject_reads():
     assert "redis.follower.error" in asyncio.run(play(replies, RedisProtocol.check_health))[0]
     settings = {"redis.follower.error": "not the leader"}
     assert asyncio.run(play(replies, RedisProtocol.check_health, settings))[0] == ""
+
+
+def test_missing_feature_quotes_the_error_of_each_node(monkeypatch):
+    monkeypatch.setattr("chaos_harness.systems.clients.store_protocol.POLL_S", 0)
+    monkeypatch.setitem(USUAL, "SADD", "-ERR not the leader")
+    [feature], *_ = asyncio.run(
+        play(
+            {"SADD": "-ERR unknown command"},
+            lambda protocol, cluster, config: protocol.try_features(cluster, config, frozenset({"sets"})),
+            {"probe.timeout.ms": 30_000},
+        )
+    )
+    assert "unknown command" in feature.error
+    assert "not the leader" in feature.error
