@@ -29,6 +29,7 @@ from ..api.system import System
 from ..api.topology import Topology
 from ..api.workload import Workload
 from ..disk.layer import check_layer_support
+from ..files.first_error import COLOUR
 from ..nodes import control, faketime
 from ..nodes.undo_watchdog import UndoWatchdog
 from .agent.client import AgentError, await_all_then_raise_first_error
@@ -342,7 +343,7 @@ class RealCluster(Generic[Node]):
             return False
         self._repeated_starts[name] += 1
         self._news.set_expected_running(name, up=False)
-        last_line = (await node.last_lines(1)).strip()
+        last_line = COLOUR.sub("", await node.last_lines(1)).strip()
         self.failed_starts.append(
             f"{name} exited before the cluster was ready, and was started again: {last_line}"
         )

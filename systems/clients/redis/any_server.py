@@ -9,7 +9,10 @@ from ....harness.adapters.homogeneous import SafeSettings
 from ....harness.api.anomalies import Cause
 from ....harness.api.capabilities import DefiniteFailure
 from ....harness.api.cluster import Cluster
+from ....harness.api.failures import CRASH, FAILED_RECOVERY, STALL
+from ....harness.api.history.history import History
 from ....harness.api.node import Address
+from ....harness.api.results import Anomaly
 from ....harness.api.wire_protocol import Feature
 from ..store_protocol import DELETE, PROBE, REPLICA, StoreProtocol
 from .client import CLIENTS
@@ -68,8 +71,17 @@ class RedisProtocol(SafeSettings, StoreProtocol):
             capabilities |= {DELETE}
         return await super().try_features(cluster, config, capabilities)
 
-    def describe_limits(self, capabilities: Collection[str]) -> Iterator[str]:
-        if self._routing.has_trusted_redirect:
+    def describe_doubts(
+        self,
+        capabilities: Collection[str],
+        config: Mapping[str, Any],
+        history: History,
+        anomalies: Sequence[Anomaly],
+    ) -> Iterator[str]:
+        concerns_data = any(
+            each.name not in (CRASH, FAILED_RECOVERY, STALL) and not each.allowed for each in anomalies
+        )
+        if concerns_data and history.injected_faults and self._routing.has_trusted_redirect:
             yield (
                 "writes were sent again after a redirect, as Redis's protocol prescribes. If the server also "
                 "redirects writes that it may have executed, they can take effect twice; to rule that out, "
