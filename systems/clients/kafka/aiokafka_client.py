@@ -28,6 +28,7 @@ from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
 from .fetch_limits import vary_fetch_limits
+from .join_timeout import extend_join_timeout
 from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
@@ -67,6 +68,8 @@ class AiokafkaLog:
         """Whether producers prefer a recent InitProducerId. Some brokers list version 0 but reject it."""
         self.verifies_end_offsets = False
         """Whether `read_committed` consumers compare end offsets with a fetch (see `stable_offsets`)."""
+        self.extends_joins = False
+        """Whether JoinGroup may take longer than other requests (see `join_timeout`)."""
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
@@ -177,6 +180,8 @@ class AiokafkaLog:
             consumer.detects_truncation = self._config[DETECT_TRUNCATION]
             consumer.verifies_out_of_range = self._config["verify.out.of.range"]
             consumer.verifies_end_offsets = self.verifies_end_offsets
+            if self.extends_joins:
+                extend_join_timeout(consumer._client, self._config)
         if self._limits is not None:
             vary_fetch_limits(consumer._client, self._limits)
         return consumer

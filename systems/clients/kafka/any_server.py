@@ -114,6 +114,7 @@ class KafkaProtocol(WireProtocol):
         )
         log.adapt_topic_config = lambda given: {**given, **_parse_topic_config(config)}
         log.negotiates_init = True
+        log.extends_joins = True
         log.verifies_end_offsets = self._uses_transactions
         return log
 

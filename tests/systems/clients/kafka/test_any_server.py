@@ -1,9 +1,11 @@
 """The protocol `kafka` on the simulated broker, whose responses are changed to those of other brokers."""
 
+import asyncio
 from types import SimpleNamespace
 
 import pytest
 from aiokafka.conn import AIOKafkaConnection
+from aiokafka.protocol.group import JoinGroupRequest
 from msgspec.structs import replace
 
 from chaos_harness import UserError
@@ -83,6 +85,22 @@ def test_offsets_of_a_new_group_must_be_readable(monkeypatch):
     reject(monkeypatch, "OffsetFetch", 69)
     error = "OffsetFetch v7 returned GROUP_ID_NOT_FOUND (while reading the offsets of a new group)"
     assert find_errors() == ["", error, ""]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("delay_s", "works"), [(4, True), (20, True), (40, False)])
+def test_each_join_may_take_up_to_the_rebalance_timeout(monkeypatch, delay_s, works):
+    send = AIOKafkaConnection.send
+
+    async def delay_joins(self, request, expect_response=True):
+        if API_KEYS["JoinGroup"] == request.API_KEY:
+            await asyncio.wait_for(asyncio.sleep(delay_s), self._request_timeout)
+        return await send(self, request, expect_response)
+
+    monkeypatch.setattr(AIOKafkaConnection, "send", delay_joins)
+    # The member ID from the first join must outlive the delay of the second.
+    monkeypatch.setattr(JoinGroupRequest, "_CLASSES", JoinGroupRequest._CLASSES[:3])
+    assert (find_errors(CONFIG | {PROBE_TIMEOUT.name: 60_000})[1] == "") is works
 
 
 @pytest.mark.long
