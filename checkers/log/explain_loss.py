@@ -120,8 +120,12 @@ def explain_vanished_read(place: ExplanationContext, finding: AnomalyInstance, o
     stood = _get_operation_end_time(writing) if writing is not None and writing.outcome == "ok" else known
     loss = _reconstruct_how_record_was_lost(place, name, offset, start, min(stood, known))
     instead = finding.detail["instead"]
+    final = place.seen.partitions[name].final
+    is_hidden = final is not None and final.end <= offset < (final.high_watermark or 0)
     now = (
-        f"the log ends at {finding.detail['end']}"
+        f"an open transaction hides the log from offset {finding.detail['end']} on"
+        if is_hidden
+        else f"the log ends at {finding.detail['end']}"
         if offset >= finding.detail["end"]
         else f"that offset holds {format_value(instead)}"
         if instead is not None

@@ -153,3 +153,18 @@ def test_outputs_that_were_removed_are_named_with_where_they_begin() -> None:
     assert result.verdict is Verdict.UNKNOWN
     assert result.reason is not None
     assert "1 output partitions no longer start at offset 0 (output/0 at offset 1)" in result.reason
+
+
+@pytest.mark.parametrize(("high_watermark", "is_hidden"), [(0, False), (1, True)])
+def test_read_record_behind_the_stable_offset_is_called_hidden(high_watermark: int, is_hidden: bool) -> None:
+    writer = HistoryWriter(None, lambda: 0)
+    writer.append(1, "invoke", "send", key=P, value="a")
+    writer.append(1, "info", "send", key=P, value="a")
+    writer.append(2, "invoke", "poll")
+    writer.append(2, "ok", "poll", value=[[P, 0, "a"]])
+    writer.append(3, "invoke", "final-read", key=P, extra={"from": 0})
+    ends = {"from": 0, "next": 0, "end": 0, "reached": True, "high_watermark": high_watermark}
+    writer.append(3, "ok", "final-read", key=P, value=[], extra=ends)
+    [anomaly] = LogChecker().check(History(writer.ops), CheckContext(config={})).anomalies
+    assert anomaly.name == "vanished-read"
+    assert ("an open transaction hides" in anomaly.summary) is is_hidden
