@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import shlex
 from abc import abstractmethod
 from collections import Counter
@@ -20,9 +21,10 @@ from ....harness.api.errors import UserError
 from ....harness.api.history.history import History
 from ....harness.api.masking import register_public_names
 from ....harness.api.node import Address
+from ....harness.api.node_process import NodeFile
 from ....harness.api.results import Anomaly
 from ....harness.api.topology import Topology
-from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature
+from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Monitor
 from ..session import client_host_number
 from ..store_protocol import FAILURES, HEALTH_S, POLL_S, PROBE, REPLICA, StoreProtocol
 from .client import CAPABILITIES, SqlClient
@@ -34,6 +36,8 @@ from .settings import ABORT_ERROR, APPEND, BEGIN, TEXT_TYPE, WRITE
 LOGIN_HINT = "the login is set by sql.user, sql.password and sql.database"
 FORMS_NEEDED = {"interactive-transactions": (TEXT_TYPE, WRITE), "transactions": (TEXT_TYPE, WRITE, APPEND)}
 LONG_VALUE = "x" * 1000
+POLLS_PER_LOGIN = 15
+"""A monitor must disconnect at times, because PostgreSQL waits for its clients before it stops."""
 
 
 class SqlProtocol(StoreProtocol):
@@ -61,20 +65,46 @@ class SqlProtocol(StoreProtocol):
 
     async def connect_to_primary(self, address: Address, config: Mapping[str, Any]) -> Connection | None:
         """Return a connection, or None if the node is a replica."""
-        driver = self.get_driver()
-        try:
-            connection = ConfiguredConnection(await self.connect(address, config), driver, config)
-        except driver.errors as error:
-            raise SqlError(f"no connection: {error}") from None
         with contextlib.ExitStack() as cleanup:
-            cleanup.callback(connection.close)
-            try:
-                if any(row[0] in (1, "1", "ON", "t") for row in await connection.fetch(self.read_only_query)):
-                    return None
-            except SqlError:  # A server without replicas may not know the query, but must still respond.
-                await connection.fetch("SELECT 1")
+            connection = cleanup.enter_context(closing(await self._open(address, config)))
+            if await self._is_replica(connection):
+                return None
             cleanup.pop_all()
             return connection
+
+    async def _open(self, address: Address, config: Mapping[str, Any]) -> Connection:
+        driver = self.get_driver()
+        try:
+            return ConfiguredConnection(await self.connect(address, config), driver, config)
+        except driver.errors as error:
+            raise SqlError(f"no connection: {error}") from None
+
+    async def _is_replica(self, connection: Connection) -> bool:
+        try:
+            return any(row[0] in (1, "1", "ON", "t") for row in await connection.fetch(self.read_only_query))
+        except SqlError:  # A server without replicas may not know the query, but must still respond.
+            await connection.fetch("SELECT 1")
+            return False
+
+    def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
+        """Reuse connections, because checking a password at every poll could occupy the server."""
+        idle: list[Connection] = []
+        polls = itertools.count(1)
+
+        async def poll() -> str:
+            connection = idle.pop() if idle else await self._open(address, file.config)
+            try:
+                role = REPLICA if await self._is_replica(connection) else "primary"
+            except BaseException:
+                connection.close()
+                raise
+            if next(polls) % POLLS_PER_LOGIN:
+                idle.append(connection)
+            else:
+                connection.close()
+            return role
+
+        return poll
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str:
         if (connection := await self.connect_to_primary(address, config)) is None:
