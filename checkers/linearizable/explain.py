@@ -148,6 +148,10 @@ def refine_violation_kind(proof: Counterexample, calls: Calls) -> Counterexample
     if proof.label == PHANTOM and register.get_operation_name(proof.culprit) == "read":
         read = register.place[proof.culprit]
         writes = (calls.asked == calls.answered[read]) & (calls.f == calls.fs.index("write"))
+        if "cas" in calls.fs:
+            for n in (calls.f == calls.fs.index("cas")).nonzero()[0]:
+                pair = calls.values[calls.asked[n]]  # A failed operation may lack its arguments.
+                writes[n] = isinstance(pair, tuple) and pair[1:] == (calls.values[calls.answered[read]],)
         writes &= calls.start <= calls.end[read]
         failed = calls.outcome == FAIL
         if (writes & failed).any() and not (writes & ~failed).any():

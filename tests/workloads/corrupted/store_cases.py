@@ -95,7 +95,7 @@ GUARANTEES = (
         "aborted-read",
     ),
     Case("register", "a swap is applied", replace("QCAS", repeat_first), "nonlinearizable"),
-    Case("register", "a failed swap is not", replace("QCAS", apply_silently), "phantom-read"),
+    Case("register", "a failed swap is not", replace("QCAS", apply_silently), "aborted-read"),
     Case("register", "a swap compares", replace("QCAS", ignore_condition), "nonlinearizable", CONTENDED),
     Case("counter", "an increment is applied", replace("INCRBY", do_nothing), "counter-under"),
     Case("counter", "it is applied once", replace("INCRBY", apply_twice), "counter-over"),
