@@ -17,6 +17,7 @@ SESSIONS = dict(re.findall(r"```console\n\$ (.+)\n((?:.+\n)+?)```", README))
 """The output that the README shows for each command."""
 EXAMPLES = re.findall(r"^\|[^|]+\| `([^`]+)` \|", README, flags=re.MULTILINE)
 SETUP = [line.partition("#")[0].strip() for line in re.findall(r"```sh\n([^`]+)\n```", README)[0].split("\n")]
+[ADAPTER] = re.findall(r"```toml\n([^`]+)```", README)
 GUIDE = (ROOT / "docs/guides/kafka-releases.md").read_text()
 KAFKA_BUG = dict(re.findall(r"```console\n\$ (.+isolated-coordinator.+)\n((?:.+\n)+?)```", GUIDE))
 """The commands for the bug of Kafka that the README mentions."""
@@ -24,6 +25,7 @@ KAFKA_BUG = dict(re.findall(r"```console\n\$ (.+isolated-coordinator.+)\n((?:.+\
 NEED_A_SERVER = (
     "chaos test --system etcd",
     "chaos test --system kafka",
+    "chaos test --system klite.toml",
     "chaos test --on docker",
     "chaos compose",
     "chaos app",
@@ -47,8 +49,15 @@ def run(command, directory):
 
 
 def test_every_block_is_tested():
-    assert README.count("```") == 2 * (len(SESSIONS) + 1)
+    assert README.count("```") == 2 * len([*SESSIONS, SETUP, ADAPTER])
     assert len(EXAMPLES) > len(RESULTS)
+
+
+def test_adapter_and_its_command_are_those_of_the_bug_report():
+    [command] = [each for each in SESSIONS if "klite.toml" in each]
+    reports = (ROOT / "docs/reference/bug-reports.md").read_text()
+    assert ADAPTER in reports
+    assert f"`{command}`" in reports
 
 
 def test_the_screenshot_shows_the_run_above_it():
