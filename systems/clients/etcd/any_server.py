@@ -6,6 +6,8 @@ import contextlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from ....harness.api.capabilities import WatchEvent
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
@@ -21,7 +23,11 @@ from .status import parse_role
 class EtcdProtocol(EtcdGuarantees, StoreProtocol):
     capabilities = CAPABILITIES
     port = 2379
-    settings = (*CLIENT_SETTINGS, REQUESTS)
+    # Clients that moved only after a failure would never again test the node at which it happened.
+    settings = (
+        *(replace(s, default=50) if s.name == "etcd.requests.per.member" else s for s in CLIENT_SETTINGS),
+        REQUESTS,
+    )
     followers_reject_writes = True
     client_modules = ("grpclib",)
     extra = "grpc"
@@ -111,6 +117,7 @@ class EtcdProtocol(EtcdGuarantees, StoreProtocol):
         revision = await client.put(key, 1)
         if capability == "watch-deletes":
             await client.delete(key)
+            await client.put(key, 2)  # A server may hold back a replay that ends with a deletion.
         async with contextlib.aclosing(client.watch(revision)) as items:
             while not isinstance(await anext(items), WatchEvent):
                 pass

@@ -46,13 +46,13 @@ class RedisConnection:
         """False if the next command would open a new connection, without the state of this one."""
         return self._protocol is not None and not self._protocol.closed
 
-    async def call(self, *words: str | bytes | int) -> Any:
+    async def call(self, *words: str | bytes | int, greet: bool = True) -> Any:
         """Run a command. Raise `DefiniteFailure` if it was not executed, or `ConnectionError` if the
-        outcome is unknown.
+        outcome is unknown. Without `greet`, a new connection sends neither PING nor AUTH first.
         """
         protocol = self._protocol
         if protocol is None or protocol.closed:
-            protocol = self._protocol = await self._connect()
+            protocol = self._protocol = await self._connect(greet)
         try:
             reply = await protocol.send(hiredis.pack_command(words))  # type: ignore[arg-type]
         except BaseException:
@@ -63,12 +63,14 @@ class RedisConnection:
             raise (DefiniteFailure if str(reply).startswith(self._rejections) else ErrorReply)(str(reply))
         return reply
 
-    async def _connect(self) -> _RedisProtocol:
+    async def _connect(self, greet: bool) -> _RedisProtocol:
         try:
             async with asyncio.timeout(self._timeout_s):
                 _, protocol = await asyncio.get_running_loop().create_connection(
                     lambda: _RedisProtocol(self._timeout_s), *self._address
                 )
+            if not greet:
+                return protocol
             try:
                 # A proxy accepts connections even if the server is unreachable. Without this round trip,
                 # every write during an outage would have an unknown outcome.

@@ -31,7 +31,8 @@ class CommandError(ErrorReply):
 async def send(connection: RedisConnection, command: Command, *, writes: bool = False) -> Any:
     """Return the reply to a command. `writes` is true if the command itself can change the data."""
     try:
-        return await connection.call(*command)
+        # A read is sent at once, so that it is already waiting when a paused leader resumes.
+        return await connection.call(*command, greet=writes)
     except ErrorReply as error:
         raise CommandError(command, str(error), writes=writes) from None
 

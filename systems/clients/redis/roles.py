@@ -54,6 +54,7 @@ class RoleReader:
 
     def __init__(self) -> None:
         self._supported: set[str] = set()
+        self._unknown: set[str] = set()
         self._unanswered: Counter[str] = Counter()
 
     async def read(self, connection: RedisConnection) -> Role:
@@ -62,7 +63,8 @@ class RoleReader:
 
     async def _call(self, connection: RedisConnection, command: str) -> Any:
         """Return the reply, or None if the server lacks the command."""
-        if self._unanswered[command] >= MAX_UNANSWERED and command not in self._supported:
+        is_lacking = command in self._unknown or self._unanswered[command] >= MAX_UNANSWERED
+        if is_lacking and command not in self._supported:
             return None
         try:
             reply = await connection.call(command)
@@ -70,6 +72,8 @@ class RoleReader:
             # A passing error, such as BUSY, must not make a replica look like a node without a role.
             if command in self._supported and not str(error).startswith("ERR "):
                 raise
+            if re.search("(unknown|unsupported) command", str(error), re.IGNORECASE):
+                self._unknown.add(command)
             return None
         except OSError:
             # Some servers ignore an unknown command, or close the connection.

@@ -7,6 +7,7 @@ states that it was not executed.
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -25,6 +26,8 @@ from .roles import FOLLOWER, RoleReader
 from .settings import TRUST_REDIRECTS
 
 MAX_REDIRECTS = 3
+AWAY_S = 1.0
+"""How long a client uses other nodes after a failure, before it returns to its own."""
 
 
 def find_node_by_address(cluster: Cluster, host: str, port: int) -> str | None:
@@ -53,7 +56,9 @@ class DirectClient(Commands):
         self._timeout_s = config["redis.timeout.ms"] / 1000
         self._reads_anywhere = config["redis.reads"] == "any"
         self._trusts_redirects = config[TRUST_REDIRECTS.name]
-        self._first = client_host_number(host) + routing.skipped[host]
+        self._own = client_host_number(host) + routing.skipped[host]
+        self._failures = 0
+        self._failed_at = 0.0
         self._connections: dict[str, RedisConnection] = {}
         self._primary: str | None = None
         self.node: str | None = None
@@ -76,15 +81,24 @@ class DirectClient(Commands):
                 try:
                     if is_asking:
                         await prepare(self._use(node), ("ASKING",))
-                    return await operation(self._use(node))
+                    result = await operation(self._use(node))
                 except CommandError as error:
                     node = self._follow(error)
                     is_asking = error.is_temporary
+                else:
+                    self._return_when_due()
+                    return result
             raise DefiniteFailure(f"more than {MAX_REDIRECTS} redirects")
         except (DefiniteFailure, OSError):
             self._primary = None
-            self._first += 1
+            self._failures += 1
+            self._failed_at = time.monotonic()
             raise
+
+    def _return_when_due(self) -> None:
+        if self._failures and time.monotonic() - self._failed_at >= AWAY_S:
+            self._failures = 0
+            self._primary = None
 
     def _follow(self, error: CommandError) -> str:
         """Return the node at which to repeat an operation, or raise the operation's outcome."""
@@ -102,7 +116,7 @@ class DirectClient(Commands):
 
     def _list_nodes(self) -> list[str]:
         members = self._cluster.members
-        return [members[(self._first + turn) % len(members)] for turn in range(len(members))]
+        return [members[(self._own + self._failures + turn) % len(members)] for turn in range(len(members))]
 
     async def _find_primary(self) -> str:
         # A server that has closed the connection may have become a replica.

@@ -154,3 +154,15 @@ def test_missing_feature_quotes_the_error_of_each_node(monkeypatch):
     )
     assert "unknown command" in feature.error
     assert "not the leader" in feature.error
+
+
+def test_client_returns_to_its_own_node(monkeypatch):
+    monkeypatch.setattr("chaos_harness.systems.clients.redis.routing.AWAY_S", 0)
+
+    async def read_three_times(protocol, cluster, config):
+        client = protocol.client("key-value", cluster, "client-0", config)
+        for _ in range(3):
+            await asyncio.gather(client.get("k"), return_exceptions=True)
+        await client.close()
+
+    assert asyncio.run(play({"GET": None}, read_three_times)) == (None, "GET GET", "GET")
