@@ -44,6 +44,8 @@ def find_obstacle(plan: Plan) -> str:
         return "crash states need an embedded store, or an external server that chaos starts"
     if len(plan.topology.founders) > 1:
         return "crash states need a single node (--nodes 1)"
+    if plan.topology.services:
+        return "a crash state would lack the data that the node keeps in its services"
     if not plan.backend.local_processes:
         return "crash states need --on local"
     if not (plan.workload.repeatable_final_reads or plan.workload.reads_crash_states):

@@ -123,7 +123,9 @@ class PatternPlanner:
 def _is_supported(plan: Plan, repertoire: Repertoire, step: Step) -> bool:
     kind = step.primitive.kind
     founders = plan.topology.founders
-    if len(founders) == 1 and kind in ("partition", "slow", "hand-over", "wipe", "leave"):
+    if len(founders) == 1 and kind in ("hand-over", "wipe", "leave"):
+        return False
+    if len(founders) == 1 and kind in ("partition", "slow") and not plan.topology.services:
         return False
     if step.primitive.on_layer and plan.system.programs is None:
         return False

@@ -10,6 +10,8 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.selectors import parse_node_selector, resolve_selector_to_hosts
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.topology import get_network_links_of_nodes
+from chaos_harness.harness.campaign.crash_states.search import find_obstacle
+from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.harness.faults.kinds.partition import get_links_cut_by_partition
 from chaos_harness.harness.run.planning.plan import resolve_plan
 
@@ -69,6 +71,16 @@ def test_nemeses_aim_only_at_the_links_of_a_service(plan, nemesis):
     faults = plan(nemesis=nemesis, time_limit_ms=600_000).schedule.faults
     assert any(fault.params.get("to") in ("s3", "one-of(services)") for fault in faults)
     assert not any(re.search("s3|services", fault.selector) for fault in faults)
+
+
+@pytest.mark.long
+def test_search_cuts_a_single_node_off_from_its_service(plan):
+    assert [step.name for step in find_repertoire(plan(nodes=1), "partition").primitives][:1] == ["isolate"]
+    assert not find_repertoire(plan("", "alone.toml", nodes=1), "partition").primitives
+
+
+def test_crash_states_need_all_the_data(plan):
+    assert "services" in find_obstacle(plan(nodes=1))
 
 
 def test_service_keeps_its_disk(plan):
