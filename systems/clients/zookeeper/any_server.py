@@ -27,7 +27,9 @@ class KeeperProtocol(KeeperGuarantees, StoreProtocol):
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         from .client import CLIENTS
 
-        return CLIENTS[capability](cluster, host, config)
+        client = CLIENTS[capability](cluster, host, config)
+        client.barrier = "/chaos-barrier"  # Not every server stores data at the root.
+        return client
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str | None:
         try:

@@ -17,6 +17,7 @@ from typing import Any
 from kazoo import exceptions as zookeeper
 from kazoo.protocol.serialization import (
     Connect,
+    Create,
     Create2,
     Delete,
     GetChildren,
@@ -50,6 +51,8 @@ class Refused(DefiniteFailure):
 class KeeperClient(Session):
     session_ms = 10_000
     """The session timeout: how long the session survives after its last request."""
+    barrier = "/"
+    """The znode that is written before each quorum read."""
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
         super().__init__(
@@ -78,25 +81,43 @@ class KeeperClient(Session):
         """
         await self.open()
         self._sent += 1
-        answer = await self._send_frame(struct.pack("!ii", self._sent, request.type) + request.serialize())
+        name = type(request).__name__
+        try:
+            answer = await self._send_frame(
+                struct.pack("!ii", self._sent, request.type) + request.serialize()
+            )
+        except ConnectionError as lost:
+            raise ConnectionError(f"{name}: {lost}") from None
         _, self._seen, code = reply_header_struct.unpack_from(answer)
         if code:
             error = zookeeper.EXCEPTIONS[code]()
             raise (Refused if isinstance(error, DEFINITE_ERRORS) else ConnectionError)(
-                type(error).__name__
+                f"{name}: {type(error).__name__}"
             ) from error
         return request.deserialize(answer, reply_header_struct.size)
 
     async def read(self, request: Any) -> Any:
         """Send a read request as `zookeeper.reads` specifies. Return None if the znode does not exist."""
-        if self._reads != "local":
-            await self.call(Sync(request.path) if self._reads == "sync" else SetData("/", b"", -1))
+        if self._reads == "sync":
+            await self.call(Sync(request.path))
+        elif self._reads != "local":
+            await self._write_barrier()
         try:
             return await self.call(request)
         except Refused as error:
             if not isinstance(error.__cause__, zookeeper.NoNodeError):
                 raise
             return None
+
+    async def _write_barrier(self) -> None:
+        """Send a write, so that the session's next read sees all earlier ones."""
+        try:
+            await self.call(SetData(self.barrier, b"", -1))
+        except Refused as error:
+            if not isinstance(error.__cause__, zookeeper.NoNodeError):
+                raise
+            await self.ensure_znode(self.barrier)
+            await self.call(SetData(self.barrier, b"", -1))
 
     async def hash_znodes(self) -> str:
         """Return a hash of the top-level znodes, with their data, versions and the names of their
@@ -112,9 +133,9 @@ class KeeperClient(Session):
         return digest.hexdigest()
 
     async def ensure_znode(self, path: str) -> None:
-        """Create the znode unless it already exists."""
+        """Create the znode unless it already exists. Not every compatible server has Create2."""
         try:
-            await self.call(Create2(path, NOTHING, OPEN_ACL_UNSAFE, 0))
+            await self.call(Create(path, NOTHING, OPEN_ACL_UNSAFE, 0))
         except Refused as error:
             if not isinstance(error.__cause__, zookeeper.NodeExistsError):
                 raise

@@ -11,6 +11,7 @@ import pytest
 
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Read
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
+from chaos_harness.systems.clients.zookeeper.any_server import KeeperProtocol
 from chaos_harness.systems.clients.zookeeper.client import KeeperKeyValue, KeeperLocks, KeeperSets
 from chaos_harness.systems.zookeeper.system import ZooKeeperSystem
 
@@ -85,3 +86,32 @@ def test_every_acquire_starts_a_session_with_the_lease_as_its_timeout() -> None:
 
     asyncio.run(acquire_twice())
     assert timeouts == [3_000, 2_000]
+
+
+def test_quorum_read_needs_neither_create2_nor_data_at_the_root() -> None:
+    create, get_data, set_data = 1, 4, 5
+    requests: list[tuple[int, bytes]] = []
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while size := await reader.read(4):
+            request = await reader.readexactly(int.from_bytes(size))
+            xid, kind, length = struct.unpack_from("!iii", request)
+            requests.append((kind, path := request[12 : 12 + length]))
+            code = 0 if (create, path) in requests else NO_NODE
+            writer.write(struct.pack("!iiqi", 116, xid, 7, code) + bytes(100))
+        writer.close()
+
+    async def read() -> Read:
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+            place, nodes = server.sockets[0].getsockname(), [SimpleNamespace(name="z1")]
+            cluster: Any = SimpleNamespace(
+                address=lambda node, client: place, topology=SimpleNamespace(nodes=nodes)
+            )
+            config = parse_settings_and_fill_defaults(KeeperProtocol.settings, {})
+            client = KeeperProtocol().client("key-value", cluster, "client-1", config)
+            held: Read = await client.get("r0")
+            await client.close()
+            return held
+
+    assert asyncio.run(read()) == Read(None)
+    assert requests[-2:] == [(set_data, b"/chaos-barrier"), (get_data, b"/r0")]
