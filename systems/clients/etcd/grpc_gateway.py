@@ -68,6 +68,10 @@ class GrpcGateway:
         except (GRPCError, ProtocolError, StreamTerminatedError, H2Error, AssertionError) as error:
             # grpclib asserts that a stream does not end within a message.
             raise ConnectionError(f"{name}: {error}") from None
+        except AttributeError as error:
+            # grpclib deletes these attributes when a connection ends, even if it is about to use them.
+            if error.name not in ("_transport", "_frame_dispatch_table"):
+                raise
         raise ConnectionError(f"{name}: the server ended the stream")
 
     async def close(self) -> None:

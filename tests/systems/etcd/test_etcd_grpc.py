@@ -9,11 +9,13 @@ from typing import Any
 
 import hpack
 import pytest
+from grpclib.protocol import H2Protocol
 
 from chaos_harness.harness.api.capabilities import DefiniteFailure
 from chaos_harness.harness.api.node import Address
 from chaos_harness.systems.clients.etcd import grpc_connection as http2
 from chaos_harness.systems.clients.etcd.grpc_connection import GrpcConnection, encode_frame
+from chaos_harness.systems.clients.etcd.grpc_gateway import GrpcGateway
 from chaos_harness.systems.clients.etcd.kv_service import COMPARE_VERSION, MESSAGES, KvService
 
 REVISION_7 = b"\x0a\x02\x18\x07"
@@ -136,3 +138,15 @@ def test_padding_and_priority_are_skipped() -> None:
     flags = http2.END_HEADERS | http2.END_STREAM | http2.PADDED | http2.PRIORITY
     response = encode_message(REVISION_7) + encode_frame(http2.HEADERS, flags, 1, block)
     assert asyncio.run(put(response)).header.revision == 7
+
+
+def test_connection_ends_before_a_stream_opens(monkeypatch: pytest.MonkeyPatch) -> None:
+    connection_made = H2Protocol.connection_made
+
+    def end_at_once(protocol: H2Protocol, transport: asyncio.BaseTransport) -> None:
+        connection_made(protocol, transport)
+        protocol.connection_lost(None)
+
+    monkeypatch.setattr(H2Protocol, "connection_made", end_at_once)
+    with socket.create_server(("127.0.0.1", 0)) as server, pytest.raises(ConnectionError):
+        asyncio.run(GrpcGateway(Address(*server.getsockname()), 60).call("lease/keepalive", ID=1))
