@@ -1,6 +1,6 @@
 """A connection that sends only simple queries, as `psql` does.
 
-asyncpg needs prepared statements and binary values, which many compatible servers lack.
+asyncpg needs prepared statements and binary values, which a compatible server may lack.
 """
 
 from __future__ import annotations
