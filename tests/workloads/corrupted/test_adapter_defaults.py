@@ -21,11 +21,13 @@ from tests.workloads.corrupted.kafka_wire import (
     on_partition,
     on_request,
     on_response,
+    split_batches,
 )
 
 pytestmark = pytest.mark.long
 
 METADATA, INIT_PRODUCER_ID = 3, 22
+BATCH_HEADER_BYTES = 12
 RUN_S = 6
 DELAY_S = 3
 WORKLOADS = ("produce", "txn", "eos", "group")
@@ -69,7 +71,14 @@ def skip_what_does_not_fit(call, batches):
 
 @on_partition(FETCH)
 def cut_at_limit(call, fields):
-    fields[-1] = (fields[-1] or b"")[: call.request.limits[call.partition]]
+    """The first partition that has records is exempt, so that the consumer makes progress."""
+    if fields[-1] and vars(call.request).setdefault("first", call.partition) != call.partition:
+        fields[-1] = fields[-1][: call.request.limits[call.partition]]
+
+
+@on_batches
+def withhold_large_batch(call, batches):
+    return [] if len(batches[0].body) > call.request.limits[call.partition] else batches
 
 
 def hide_new_topic(until_s):
@@ -87,11 +96,12 @@ def empty_new_topic(call, fields):
         fields[3] = 0
 
 
-@on_batches
-def hide_last_markers(call, batches):
-    while batches and batches[-1].is_marker:
-        batches.pop()
-    return batches
+@on_partition(FETCH)
+def hide_last_markers(call, fields):
+    """A marker is delivered only once something follows it in the log."""
+    for last in split_batches(fields[-1])[-1:]:
+        if last.is_marker and last.offset + 1 == fields[2]:
+            fields[-1] = fields[-1][: -len(last.body) - BATCH_HEADER_BYTES]
 
 
 @on_partition(PRODUCE)
@@ -140,6 +150,11 @@ def test_records_that_are_skipped_at_the_limit(run):
     assert run("produce", changes, {"fetch.varied.limits": False}, rate=40) == {"valid"}
 
 
+@pytest.mark.campaign
+def test_the_first_batch_is_returned_whatever_its_size(run):
+    assert run("produce", (lift_limits, withhold_large_batch)) == {"consumer-stuck"}
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_a_batch_may_be_cut_at_the_limit(run, workload):
@@ -166,6 +181,11 @@ def test_the_last_offset_may_be_empty(run, workload):
     gap = kafka_cases.list_offset(kafka_cases.LATEST, lambda call, end: end + 1)
     # A known limit: members report their positions only at the end offset.
     assert run(workload, [gap]) == {"unknown" if workload == "group" else "valid"}
+
+
+@pytest.mark.campaign
+def test_empty_offsets_need_the_sentinel(run):
+    assert run("txn", [hide_last_markers], {"final.sentinel": False}) == {"unknown"}
 
 
 @pytest.mark.campaign
