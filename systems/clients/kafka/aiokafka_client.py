@@ -38,6 +38,8 @@ from .settings import AIOKAFKA_PLAIN, CLIENT_SETTINGS, CONSUMER_PROTOCOL, DETECT
 CREATE_TOPIC_TIMEOUT_S = 60.0
 _DEFAULTS: dict[str, Any] = {setting.name: setting.default for setting in CLIENT_SETTINGS}
 _TOPIC_REQUEST_MS = 3000
+_ALL_PARTITIONS_S = 15.0
+"""How long a broker may list only some partitions of a new topic."""
 
 
 class AiokafkaLog:
@@ -98,11 +100,20 @@ class AiokafkaLog:
             asyncio.timeout(CREATE_TOPIC_TIMEOUT_S),
             translate_aiokafka_errors(),
         ):
+            clock = asyncio.get_running_loop().time
+            deadline_s = clock() + _ALL_PARTITIONS_S
             for _ in itertools.count():
                 if await self._try_create_topic(client, wanted) and await _do_all_partitions_have_leaders(
                     client, topic, partitions
                 ):
                     return
+                listed = len(client.cluster.partitions_for_topic(topic) or ())
+                if 0 < listed < partitions and clock() > deadline_s:
+                    raise UserError(
+                        f"CreateTopics requested {partitions} partitions of '{topic}', but Metadata lists "
+                        f"{listed}: start the server without this topic, or set the workload's number of "
+                        f"partitions to {listed}"
+                    )
                 await asyncio.sleep(self._config["retry.backoff.ms"] / 1000)
 
     async def add_partitions(self, topic: str, total: int) -> None:

@@ -104,6 +104,17 @@ def test_each_join_may_take_up_to_the_rebalance_timeout(monkeypatch, delay_s, wo
 
 
 @pytest.mark.long
+def test_existing_topic_with_fewer_partitions_is_named():
+    async def work(_, simulated):
+        log = simulated.log(PROBE_HOST)
+        with pytest.raises(UserError, match="3 partitions of 'input', but Metadata lists 2"):
+            await log.create_topic("input", partitions=3, replication_factor=3)
+        await log.create_topic("input", partitions=2, replication_factor=3)
+
+    on_brokers(work)
+
+
+@pytest.mark.long
 def test_error_that_the_client_retries_is_named(monkeypatch):
     reject(monkeypatch, "JoinGroup", 14)
     records, groups, transactions = find_errors()
