@@ -148,8 +148,13 @@ def describe_fault_start(outage: Outage) -> str:
     if "(" in str(params.get("to", "")) and outage.links:
         # The resolved node names are more informative than the selector.
         params["to"] = "+".join(sorted({end for link in outage.links for end in link} - {*outage.targets}))
+    targets = outage.targets
+    if params.get("shape") in ("halves", "sides") and not params.get("to") and targets:
+        # If the selector named all nodes, only the links show how they were divided.
+        far = outage.find_unreachable_peers(targets[0], targets)
+        targets = tuple(name for name in targets if name not in far)
     return _fill_fault_description_template(
-        outage.fault_kind_definition.get_start_template(params), outage.targets, params
+        outage.fault_kind_definition.get_start_template(params), targets, params
     )
 
 

@@ -138,3 +138,9 @@ def test_timeline_keeps_steps_near_the_evidence() -> None:
     told = build_short_timeline(beats)
     assert len(told) == MOST_MOMENTS
     assert [m.text for m in told[-6:]] == ["45", "46", "47", "48", "49", "50"]
+
+
+def test_split_of_all_nodes_names_one_side():
+    links = frozenset({("n1", "n2"), ("n3", "n2")})
+    split = Outage(0, "partition", ("n1", "n2", "n3"), 0, links=links, params=(("shape", "halves"),))
+    assert describe_fault_start(split) == "the network is split, n1 and n3 on one side"
