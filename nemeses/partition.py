@@ -12,13 +12,14 @@ from __future__ import annotations
 import itertools
 import random
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.nemesis_settings import AT_DATA, FLAPPING
+from ..harness.api.nemesis_settings import AT_DATA, FAILOVER, FLAPPING
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim, Script
@@ -57,7 +58,8 @@ class Partition(Nemesis):
             )
         )
         opening = [draw_flapping_split(aim)] if config.get(FLAPPING.name) and suits_flapping(aim) else []
-        return schedule_episodes(
+        draw = partial(
+            schedule_episodes,
             time_limit_ms,
             rng,
             lambda: opening.pop() if opening else script(),
@@ -65,6 +67,18 @@ class Partition(Nemesis):
             redraw=not aim.has_application_under_test,
             first_whole=aim.has_application_under_test,
         )
+        needs_failover = config.get(FAILOVER.name) and aim.has_multiple_data_nodes and not opening
+        schedule = draw()
+        if needs_failover and not any(_forces_failover(aim, fault) for fault in schedule.faults):
+            opening.append([_isolate_from_nodes(aim)])
+            return draw()
+        return schedule
+
+
+def _forces_failover(aim: Aim, fault: Fault) -> bool:
+    is_complete = (fault.params["shape"], fault.params["direction"]) == ("isolate", "both")
+    is_long = (fault.duration_ms or 0) > aim.timeouts.failover_ms
+    return fault.selector.startswith("leader") and is_complete and is_long and not fault.params.get("to")
 
 
 Shape = Callable[[Aim], Fault]

@@ -25,3 +25,10 @@ FLAPPING = harness(
     "with clients on both sides",
 )
 SETTINGS = (IN_FLIGHT, AT_DATA, FLAPPING)
+
+FAILOVER = harness(
+    "fault.failover",
+    True,
+    "If the nemesis `partition` has drawn no isolation of a leader that outlasts a failover, begin with one",
+)
+"""Only an adapter with a protocol has this setting. Its failover can be so slow that a run has few faults."""

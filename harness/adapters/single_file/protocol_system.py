@@ -15,6 +15,7 @@ from ...api.cluster import Cluster
 from ...api.errors import UserError
 from ...api.history.history import History
 from ...api.logs import ReplicatedLog
+from ...api.nemesis_settings import FAILOVER
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.pinning import restrict_cluster
 from ...api.results import Anomaly
@@ -61,7 +62,7 @@ class ProtocolSystem(SingleFileSystem):
         name = self.adapter.protocol
         recorded = Scope("harness")(PROTOCOL_SETTING, name, "The adapter's protocol", choices=(name,))
         merged = {setting.name: setting for setting in self.settings}
-        for setting in (*self.protocol.settings, PROBE_TIMEOUT, recorded):
+        for setting in (*self.protocol.settings, PROBE_TIMEOUT, FAILOVER, recorded):
             try:
                 default = setting.parse(merged.get(setting.name, setting).default)
             except UserError as error:
