@@ -5,7 +5,7 @@ itself, and faults that a passing run did not try.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -15,7 +15,7 @@ from ...api.history.history import History
 from ...api.history.ops import Operation
 from ...api.results import Anomaly
 from ...api.schedule import BEFORE_CRASH
-from ...histories.fault_intervals import find_fault_intervals
+from ...histories.fault_intervals import Outage, find_fault_intervals
 
 NEMESIS_BY_EFFECT = {"stopped": "kill", "unreachable": "partition", "stalled": "pause"}
 """Maps each effect of a fault on a node to the nemesis that causes it. Each finds bugs that the others
@@ -122,13 +122,36 @@ def iter_untested_failover_hints(leader: str | None, file: str, history: History
         for outage in find_fault_intervals(history)
         if leader in outage.targets and outage.makes_targets_unresponsive
     ]
-    longest = max(((outage.end or history.end_ns) - outage.start for outage in gone), default=0)
-    if longest >= SHORTEST_ELECTION_NS:
-        yield (
-            f"only {leader} accepted writes, and no node took over while it was unavailable for up to "
-            f"{format_seconds(longest)}: if failover takes longer, set its duration in seconds in `{file}` "
-            f"(`failover = {_suggest_failover_seconds(longest)}`) to make faults last longer"
-        )
+    if advice := _advise_longer_faults(gone, file, history):
+        yield f"only {leader} accepted writes, and {advice}"
+
+
+def iter_unchanged_leader_hints(has_led: Mapping[str, bool], file: str, history: History) -> Iterator[str]:
+    """Yield a hint if a run had faults, but only one of several nodes ever reported that it leads."""
+    others = [node for node, led in has_led.items() if not led]
+    outages = find_fault_intervals(history)
+    if not (outages and others and len(has_led) == len(others) + 1):
+        return
+    [leader] = has_led.keys() - others
+    gone = [
+        each
+        for each in outages
+        if (leader in each.targets and each.pauses_or_stops_target_nodes)
+        or each.find_unreachable_peers(leader, others) == others
+    ]
+    advice = _advise_longer_faults(gone, file, history)
+    yield f"no failover was tested: only {leader} was seen to lead" + (f", and {advice}" if advice else "")
+
+
+def _advise_longer_faults(outages: Sequence[Outage], file: str, history: History) -> str:
+    longest = max(((outage.end or history.end_ns) - outage.start for outage in outages), default=0)
+    if longest < SHORTEST_ELECTION_NS:
+        return ""
+    return (
+        f"no node took over while it was unavailable for up to {format_seconds(longest)}: if failover takes "
+        f"longer, set its duration in seconds in `{file}` "
+        f"(`failover = {_suggest_failover_seconds(longest)}`) to make faults last longer"
+    )
 
 
 def _suggest_failover_seconds(than_ns: int) -> int:

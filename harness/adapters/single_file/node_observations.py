@@ -36,6 +36,8 @@ class ClientObservations:
         """Whether each node accepted its last write, ordered from least to most recent."""
         self._took: set[str] = set()
         self._handovers = 0
+        self.has_led: dict[str, bool] = {}
+        """For each node that has reported a role, whether it was ever the leader."""
         self.faults_at_roles = 0
         self.guessed_faults = 0
         """How many of the faults that aimed at a role had to guess its holder."""

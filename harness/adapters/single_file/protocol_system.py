@@ -203,6 +203,7 @@ class ProtocolSystem(SingleFileSystem):
             *self.protocol.describe_doubts(self._used, spec.config, history, anomalies),
             *list_misspellings(self.adapter),
             *self._describe_unknown_leader(),
+            *(() if anomalies else self._describe_untested_failover(spec.system, history)),
             *containers.describe_shell_variables(self.adapter),
         )
 

@@ -34,7 +34,12 @@ from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
 from .client import create_client, list_client_facing_nodes
 from .cluster_formation import form_cluster
-from .diagnostics import iter_adapter_bug_hints, iter_suggestions_for_next_run, iter_untested_failover_hints
+from .diagnostics import (
+    iter_adapter_bug_hints,
+    iter_suggestions_for_next_run,
+    iter_unchanged_leader_hints,
+    iter_untested_failover_hints,
+)
 from .membership import change_membership, list_supported_changes
 from .misspellings import list_misspellings
 from .node import (
@@ -268,14 +273,12 @@ class SingleFileSystem(ExternalSystem):
             *containers.describe_shell_variables(self.adapter),
             *iter_adapter_bug_hints(spec.system, clients, history, anomalies),
             *iter_suggestions_for_next_run(clients, history, anomalies),
-            *(
-                ()
-                if anomalies
-                else iter_untested_failover_hints(
-                    self._learned.only_node_that_accepted_writes, spec.system, history
-                )
-            ),
+            *(() if anomalies else self._describe_untested_failover(spec.system, history)),
         )
+
+    def _describe_untested_failover(self, file: str, history: History) -> list[str]:
+        by_writes = iter_untested_failover_hints(self._learned.only_node_that_accepted_writes, file, history)
+        return [*by_writes] or [*iter_unchanged_leader_hints(self._learned.has_led, file, history)]
 
     def _describe_unknown_leader(self) -> Iterator[str]:
         if guessed := self._learned.guessed_faults:

@@ -31,6 +31,8 @@ class AdapterClusterView:
             # Reinsert the entry, so that the most recent report is last.
             self._roles.pop(event.node, None)
             self._roles[event.node] = str(event.fields["role"]).lower()
+            has_led = self._learned.has_led
+            has_led[event.node] = has_led.get(event.node) or self._roles[event.node] in LEADER_ROLES
         elif event.kind in ("listening", "exited"):
             self._roles.pop(event.node, None)
 

@@ -10,6 +10,7 @@ import pytest
 from chaos_harness.harness.adapters.single_file.diagnostics import (
     iter_adapter_bug_hints,
     iter_suggestions_for_next_run,
+    iter_unchanged_leader_hints,
     iter_untested_failover_hints,
 )
 from chaos_harness.harness.api.fault_kind import fault_kinds
@@ -192,3 +193,15 @@ def test_definite_failure_that_spans_a_crash_suggests_a_retry(kind, target, outc
     found = Anomaly(name="aborted-read", summary="", ops=(involved,))
     hints = iter_adapter_bug_hints("./l.py", CLIENTS, History(ops), [found])
     assert sum("sent the request again" in hint for hint in hints) == expected
+
+
+def test_unchanged_leader_is_reported():
+    def describe(leaders, cut_from):
+        value = {"fault": 0, "targets": ["n1"], "links": [["n1", each] for each in cut_from]}
+        faults = History([msgspec.structs.replace(op, value=value) for op in cut(1, 9).ops])
+        has_led = {node: node in leaders for node in ("n1", "n2", "n3")}
+        return "".join(iter_unchanged_leader_hints(has_led, "a.toml", faults))
+
+    assert "`failover = 20`" in describe(["n1"], ["n2", "n3"])
+    assert describe(["n1"], ["s3"]) == "no failover was tested: only n1 was seen to lead"
+    assert describe(["n1", "n2"], ["n2", "n3"]) == describe([], ["n2", "n3"]) == ""
