@@ -99,7 +99,8 @@ def format_driver_command(spec: Spec, plan: Plan, anomalies: Iterable[Anomaly], 
     """
     protocol = plan.spec.config.get(PROTOCOL_SETTING)
     driver = registry.load("protocols", protocol).second_client if protocol and plan.driver is None else ""
-    if not (driver and can_drive(spec.workload) and any(a.blame is Blame.SERVER for a in anomalies)):
+    is_blamed = any(a.blame is Blame.SERVER and a.name != FAILED_RECOVERY for a in anomalies)
+    if not (driver and can_drive(spec.workload) and is_blamed):
         return ""
     settings = {name: value for name, value in spec.settings.items() if name != CLIENT_PROCESSES.name}
     driven = msgspec.structs.replace(spec, driver=driver, settings=settings)
