@@ -193,6 +193,17 @@ def test_a_sentinel_does_not_excuse_undelivered_records(run):
     assert "consumer-stuck" in run("produce", [kafka_cases.end_at_victim()])
 
 
+@pytest.mark.campaign
+def test_sentinels_do_not_push_out_a_withheld_last_batch(run):
+    @on_partition(FETCH)
+    def withhold_last_batch(call, fields):
+        for last in split_batches(fields[-1])[-1:]:
+            if last.offset + 1 == fields[2]:
+                fields[-1] = fields[-1][: -len(last.body) - BATCH_HEADER_BYTES]
+
+    assert run("produce", [withhold_last_batch]) == {"stall"}
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_visibility_may_be_late_if_that_is_stated(run, workload):

@@ -12,6 +12,7 @@ have had time to do so.
 
 The last offsets may hold nothing that a fetch returns, and then no consumer gets to the end offset. To
 distinguish that from records that are not delivered, the reader appends a sentinel and tries to reach it.
+The sentinel itself must arrive, or it would excuse a broker that withholds each record until another follows.
 """
 
 from __future__ import annotations
@@ -77,6 +78,8 @@ class Reader:
         self._may_append = sentinel
         self._producer: Producer | None = None
         self._appended_at: tuple[TopicPartition, int] | None = None
+        self._awaited: set[TopicPartition] = set()
+        """The partitions whose sentinel has not arrived."""
 
     async def final_read(self, op: Invocation) -> Completion:
         return await await_read_or_return_failure_result(self._read_partition_chunk(op))
@@ -100,8 +103,15 @@ class Reader:
         idle = 0
         clock = asyncio.get_running_loop().time
         deadline_s = clock() + CHUNK_S
-        while position < end and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS and clock() < deadline_s:
+        has_open_transaction = end < extra.get("high_watermark", end)  # It would hide the sentinel.
+
+        def is_at_end() -> bool:
+            return position >= end and (has_open_transaction or partition not in self._awaited)
+
+        while not is_at_end() and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS and clock() < deadline_s:
             polled = await consumer.poll(timeout_ms=500, max_records=CHUNK_RECORDS)
+            if any(record.value == SENTINEL for record in polled):
+                self._awaited.discard(partition)
             polled = [record for record in polled if record.value != SENTINEL]
             records += [self._show(record) for record in polled]
             times += [record.timestamp_ms for record in polled]
@@ -117,11 +127,11 @@ class Reader:
             position = max(position, begins)
         if self._times:
             extra["times"] = times
-        return ok(records, next=position, reached=position >= end, **extra)
+        return ok(records, next=position, reached=is_at_end(), **extra)
 
     async def _append_sentinel(self, partition: TopicPartition, position: int) -> bool:
         """Append one sentinel for each position at which the reader stops. Return True if this call did."""
-        if not self._may_append or self._appended_at == (partition, position):
+        if not self._may_append or partition in self._awaited or self._appended_at == (partition, position):
             return False
         try:
             async with asyncio.timeout(SENTINEL_TIMEOUT_S):
@@ -134,6 +144,7 @@ class Reader:
         except Exception:
             return False  # The read stays unfinished, which the checker reports.
         self._appended_at = partition, position
+        self._awaited.add(partition)
         return True
 
     async def _close_producer(self) -> None:
