@@ -163,7 +163,7 @@ def run_matrices(matrices: list[matrix.Matrix], where: str, series: SeriesOption
             folder or sweeps.create_sweep_directory(series.out.resolve(), one), where, series, budget
         )
         codes.append(code)
-        cases += list_cell_cases(one.name, cells)
+        cases += _list_cases(one.name, cells, code)
     series.write_junit("chaos sweep", cases)
     return next(code for code in (INTERRUPTED, INVALID, BAD_INPUT, UNKNOWN, VALID) if code in codes)
 
@@ -270,9 +270,16 @@ def run_and_print_sweep(folder: Path, where: str, series: SeriesOptions) -> int:
     """Execute the remaining runs of a sweep, print its table and return the exit code."""
     code, cells = _run_sweep(folder, where, series, Budget(series.budget_s))
     series.write_junit(
-        "chaos sweep", list_cell_cases(sweeps.read_stored_sweep_definition(folder).name, cells)
+        "chaos sweep", _list_cases(sweeps.read_stored_sweep_definition(folder).name, cells, code)
     )
     return code
+
+
+def _list_cases(name: str, cells: list[Cell], code: int) -> list[Case]:
+    cases = list(list_cell_cases(name, cells))
+    if code == BAD_INPUT:
+        cases.append(Case("remaining runs", name, "unknown", NOT_STARTED))
+    return cases
 
 
 def _run_sweep(folder: Path, where: str, series: SeriesOptions, budget: Budget) -> tuple[int, list[Cell]]:

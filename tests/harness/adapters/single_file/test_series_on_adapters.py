@@ -74,6 +74,12 @@ def test_failed_start_costs_only_its_own_run(command, code, result):
     assert Path(output.partition("the end of ")[2].partition(":")[0]).is_file()
 
 
+def test_junit_report_of_a_sweep_shows_a_failed_start():
+    Path("redis.toml").write_text(REDIS + UNSTARTABLE)
+    run(f"sweep {TEST} --seeds 2 --set log=yes --jobs 1 --junit out.xml", 2)
+    assert "a cluster did not start" in Path("out.xml").read_text()
+
+
 def test_doctor_names_no_deleted_log():
     Path("redis.toml").write_text(REDIS.replace("appendonly", "misspelled"))
     output = run("doctor --system redis.toml", 2)
