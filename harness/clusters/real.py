@@ -48,7 +48,7 @@ from .node_events import NodeEventMonitor
 from .open_files import raise_open_file_limit
 from .remote_data_files import RemoteDataFiles
 from .run_id import get_short_run_id, new_run_id
-from .stored_secrets import erase_credentials
+from .stored_secrets import erase_credentials, mask_config_files
 
 T = TypeVar("T")
 Node = TypeVar("Node", bound=NodeHandle)
@@ -229,6 +229,9 @@ class RealCluster(Generic[Node]):
     def erase_credentials(self) -> None:
         """Remove the credentials from the run directory. Call this last, when all files are there."""
         erase_credentials(self._folder, self.credentials)
+        if list_files := getattr(self._system, "list_config_files", None):  # only adapter files have it
+            for host in self.topology.servers:
+                mask_config_files(self._folder / "nodes" / host.name / "data", list_files(host.name))
 
     def stop_client_processes(self) -> None:
         self._client_processes.stop()

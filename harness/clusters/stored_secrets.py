@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import os
 import stat
+from collections.abc import Iterable
 from pathlib import Path
 
 from ..api.credentials import PASSWORD_VARIABLE, Credentials
-from ..api.masking import MASK
+from ..api.masking import MASK, mask_secrets_in_config_file
 from ..nodes.configuration import write_secret_file
 
 CONFIGURATION_FILES = "nodes/*/data/*"
@@ -24,6 +25,16 @@ def erase_credentials(folder: Path, credentials: Credentials) -> None:
     for path in folder.glob(CONFIGURATION_FILES) if secrets else ():
         with contextlib.suppress(OSError):
             _erase_from_file(path, secrets)
+
+
+def mask_config_files(data: Path, names: Iterable[str]) -> None:
+    """Mask the user's secrets in these files of a stopped node, unless they lie outside `data`."""
+    for path in (data / name for name in names):
+        with contextlib.suppress(OSError):
+            if path.is_file() and path.resolve().is_relative_to(data.resolve()):
+                text = path.read_text(encoding="utf-8", errors="replace")
+                if (masked := mask_secrets_in_config_file(text)) != text:
+                    write_secret_file(path.resolve(), masked)
 
 
 def _erase_from_file(path: Path, secrets: list[bytes]) -> None:

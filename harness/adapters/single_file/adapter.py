@@ -436,8 +436,10 @@ def fill_command_placeholders(
     try:
         return command.format(**places)
     except KeyError as error:
+        name = str(error.args[0])
+        hint = "" if name.isidentifier() else "; write {{ and }} for literal braces"
         raise UserError(
-            f"{adapter.locate(where)}: {make_unknown_name_error('placeholder', f'{error.args[0]}', places)}"
+            f"{adapter.locate(where)}: {make_unknown_name_error('placeholder', name, places)}{hint}"
         ) from None
     except (ValueError, IndexError, AttributeError, TypeError) as error:
         raise UserError(f"{adapter.locate(where)}: {error}: write {{{{ and }}}} for literal braces") from None

@@ -32,9 +32,12 @@ def initialize(file: NodeFile, command: Sequence[str]) -> None:
     _get_marker(file).unlink()
 
 
-def write_config_files(files: Mapping[str, str]) -> None:
+def write_config_files(data: Path, files: Mapping[str, str]) -> None:
+    """Write the files, whose paths are below `data`. Raises `UserError`."""
     for name, text in files.items():
         path = Path(name)
+        if not path.parent.resolve().is_relative_to(data.resolve()):
+            raise UserError(f"config_files: a link in {path} leads out of the data directory: use a copy")
         path.parent.mkdir(parents=True, exist_ok=True)
         path.unlink(missing_ok=True)  # Do not write through a link that the server has made.
         path.write_text(text, encoding="utf-8")

@@ -80,7 +80,7 @@ class AdapterNode:
     def prepare(self) -> Sequence[str]:
         adapter = self._adapter
         is_new = adapter.get(INIT) is not None and begin_initialization(self._file)
-        write_config_files(expand_config_files(adapter, self.starting))
+        write_config_files(Path(self.starting.data), expand_config_files(adapter, self.starting))
         command = build_start_command(adapter, self.starting)
         # This process is the node's supervisor, whose environment both commands inherit.
         os.environ.update(expand_environment(adapter, self.starting))
@@ -214,6 +214,8 @@ def expand_config_files(adapter: Adapter, node: StartingNode) -> dict[str, str]:
         path = Path(name)
         if not path.name or ".." in path.parts or (path.is_absolute() and not adapter.uses_containers):
             raise UserError(f"{where}: expected the name of a file in the data directory, got {name!r}")
+        if any(path in Path(other).parents for other in given):
+            raise UserError(f"{where}: {name!r} cannot be both a file and a directory")
         files[str(node.data / path)] = fill_command_placeholders(
             adapter, text, node.placeholder_values(), f"config_files: {name}"
         )

@@ -53,7 +53,7 @@ from .node import (
 )
 from .node_observations import ClientObservations
 from .ports import PORT, describe_host, read_extra_ports
-from .services import read_services
+from .services import get_host_adapter, read_services
 from .trial_start import check_commands
 from .view import AdapterClusterView
 
@@ -157,6 +157,10 @@ class SingleFileSystem(ExternalSystem):
         node = build_start_function_argument(service, file)
         build = expand_start_command if service.uses_containers else build_start_command
         return build(service, node, READY_COMMAND), expand_environment(service, node)
+
+    def list_config_files(self, host: str) -> list[str]:
+        """Return the names of the files that are written before each start of a node or a service."""
+        return list(get_host_adapter(self.adapter, host).get("config_files", {}))
 
     @property
     def images(self) -> Sequence[Image]:

@@ -62,6 +62,7 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
                 'names no driver: add a line such as driver = "node driver.js", '
                 f"or set `protocol` to one of {', '.join(protocols)}"
             )
+        _reject_unquoted_names(given)
         description = msgspec.convert(given, Description)
         if description.protocol is not None and description.protocol not in protocols:
             raise make_unknown_name_error("protocol", description.protocol, protocols)
@@ -97,6 +98,18 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
         variables["start"] = partial(_build_relay_command, command)
     vars(module).update({name: value for name, value in variables.items() if value is not None})
     return module
+
+
+def _reject_unquoted_names(given: dict[str, Any]) -> None:
+    """Raise `UserError` for a name such as sql.user, which TOML reads as a table."""
+    for key in ("settings", "config_files"):
+        for name, value in given[key].items() if isinstance(given.get(key), dict) else ():
+            parts, inner = [name], value
+            while isinstance(inner, dict) and inner:
+                part, inner = next(iter(inner.items()))
+                parts.append(part)
+            if len(parts) > 1:
+                raise UserError(f'{key}: put a name with dots in quotes, as in "{".".join(parts)}"')
 
 
 def replace_embedded_driver(module: ModuleType, command: str) -> ModuleType:

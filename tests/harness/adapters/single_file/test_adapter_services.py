@@ -112,6 +112,10 @@ def test_other_ports_avoid_the_fixed_ones(plan):
         ('config_files."../a" = ""', "a file in the data directory"),
         ('config_files."/a" = ""', "a file in the data directory"),
         ('config_files.a = "{prot}"', "config_files: a: unknown placeholder"),
+        ("config_files.a = '{\"b\": 1}'", "for literal braces"),
+        ('config_files = {a = "", "a/b" = ""}', "both a file and a directory"),
+        ('config_files.a.conf = ""', 'in quotes, as in "a.conf"'),
+        ("settings.redis.timeout.ms = 5", 'in quotes, as in "redis.timeout.ms"'),
     ],
 )
 def test_invalid_definition(plan, text, error):

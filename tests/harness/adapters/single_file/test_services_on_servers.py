@@ -95,3 +95,19 @@ def test_fixed_port_needs_namespaces(tmp_path):
     done = run(tmp_path, FIXED, "--set=local.namespaces=false", name="fixed.py")
     assert done.exit_code == 2
     assert "with fixed_ports, each node needs its own network namespace" in done.output
+
+
+def test_config_file_keeps_no_secret(tmp_path):
+    text = STATELESS + 'config_files."etc/login" = "password = Xk29dmq7Lp"\ninit_command = "false"'
+    assert run(tmp_path, text).exit_code == 2
+    assert (tmp_path / "latest/nodes/store/data/etc/login").read_text() == "password = ***"
+
+
+@pytest.mark.campaign
+def test_config_file_is_not_written_through_a_link(tmp_path):
+    (tmp_path / "login").write_text("password = theirs")
+    link = f"sh -c 'rm -r etc; ln -s {tmp_path} etc'"
+    text = STATELESS.replace("redis-server", "false")
+    done = run(tmp_path, f'{text}config_files."etc/login" = "ours"\ninit_command = "{link}"')
+    assert (tmp_path / "login").read_text() == "password = theirs"
+    assert "leads out of the data directory" in done.output
