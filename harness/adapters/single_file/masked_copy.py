@@ -20,6 +20,8 @@ def mask_secrets_in_adapter_source(text: str) -> str:
     """
     tree = ast.parse(text)
     for name, value in _iter_assignments(tree):
+        if name == "config_files":
+            _mask_config_files(value)
         for literal in value.elts[-1:] if isinstance(value, ast.Tuple) else [value]:
             if _is_maskable_string_literal(literal) and (
                 masking.is_secret_name(name) or name.lower() == "auth"
@@ -33,6 +35,13 @@ def mask_secrets_in_adapter_source(text: str) -> str:
             node.value = masking.mask_by_pattern(node.value)
     masked = ast.unparse(tree)
     return text if masked == ast.unparse(ast.parse(text)) else f"{masked}\n{MASKED_NOTE}"
+
+
+def _mask_config_files(table: ast.expr) -> None:
+    for node in ast.walk(table):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str):
+            masking.register_file_secrets(node.value)
+            node.value = masking.mask_registered_secrets(node.value)
 
 
 def _is_maskable_string_literal(node: ast.AST | None) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -11,7 +12,12 @@ from typing import Any
 import msgspec
 
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.masking import mask_secrets_in_config_file, register_file_secrets
+from ...api.masking import (
+    is_secret_name,
+    mask_secrets_in_config_file,
+    register_file_secrets,
+    register_secret_for_masking,
+)
 from ...api.registry import list_names
 from ...drivers import embedded
 from ...drivers.command import anchor_command
@@ -127,5 +133,22 @@ def _build_relay_command(command: str, node: StartingNode) -> list[str]:
 def mask_secrets_in_description(text: str) -> str:
     """Return the text of the file for a run directory. If it had secrets, a note marks it as unusable."""
     register_file_secrets(text)
+    _register_secrets(parse_toml(text))
     masked = mask_secrets_in_config_file(text)
     return text if masked == text else f"{masked}\n{MASKED_NOTE}"
+
+
+def _register_secrets(table: dict[str, Any], *, has_files: bool = False) -> None:
+    """Remember the secrets that quoted keys, inline tables, lists and escapes hide from a search by line."""
+    for name, value in table.items():
+        if isinstance(value, dict):
+            _register_secrets(value, has_files=name == "config_files")
+        elif isinstance(value, list):
+            for flag, word in pairwise(map(str, value)):
+                if flag.startswith("-") and is_secret_name(flag) and not word.startswith("-"):
+                    register_secret_for_masking(word)
+        elif isinstance(value, str):
+            if has_files:
+                register_file_secrets(value)
+            if is_secret_name(name):
+                register_secret_for_masking(value.strip())

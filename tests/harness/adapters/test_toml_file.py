@@ -42,6 +42,23 @@ def test_copy_has_no_secret(tmp_path):
     assert "3f9a1c77" not in text and "8d2e55b1" not in text
 
 
+@pytest.mark.parametrize(
+    ("name", "line"),
+    [
+        ("a.toml", 'settings."sql.password" = "1-9c41e7d0"'),
+        ("a.toml", 'environment = { "PGPASSWORD" = "2-9c41e7d0" }'),
+        ("a.toml", 'init_command = ["y", "--password", "3-9c41e7d0"]'),
+        ("a.toml", r'services.db = { start = "y", config_files.a = "port 1\nrequirepass 4-9c41e7d0" }'),
+        ("a.py", r'config_files = {"a": "port: 1\npassword: 5-9c41e7d0"}'),
+    ],
+)
+def test_syntax_does_not_hide_a_secret(tmp_path, name, line):
+    (path := tmp_path / name).write_text(f'protocol = "redis"\nstart = "y"\n{line}')
+    (run := tmp_path / "run").mkdir()
+    copy_adapter_to_run_directory(path, run)
+    assert "9c41e7d0" not in (run / name).read_text()
+
+
 def test_list_gives_the_default_and_the_values_to_explore(tmp_path):
     (path := tmp_path / "store.toml").write_text(
         'driver = "x"\nembedded = true\nsettings = {a = [4, 1], b = 2}'
