@@ -30,7 +30,7 @@ from ..store_protocol import FAILURES, HEALTH_S, POLL_S, PROBE, REPLICA, StorePr
 from .client import CAPABILITIES, SqlClient
 from .configured import ConfiguredConnection, SqlError, describe_database
 from .database import ELEMENTS, Connection, Database
-from .forms import Forms
+from .forms import Forms, validate_forms
 from .settings import ABORT_ERROR, APPEND, BEGIN, TEXT_TYPE, WRITE
 
 LOGIN_HINT = "the login is set by sql.user, sql.password and sql.database"
@@ -114,6 +114,7 @@ class SqlProtocol(StoreProtocol):
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         register_public_names([config["sql.user"]])  # A default password is often the user's name.
+        validate_forms(config)
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         return _Client(self, cluster, host, self._forms.fill(config))

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
+from ....harness.api.errors import UserError
 from ..store_protocol import FAILURES
 from .database import Dialect
 from .settings import APPEND, TEXT_TYPE, WRITE
@@ -61,6 +62,15 @@ class Forms:
 def list_fallbacks(upsert: str, *expressions: str) -> list[str]:
     """Return the forms that assign these expressions: first in an upsert, and then in an UPDATE."""
     return [*(f"{upsert} {each}" for each in expressions), *expressions]
+
+
+def validate_forms(config: Mapping[str, Any]) -> None:
+    """Raise `UserError` if the user's SQL has no place for its parameters."""
+    write, append = config[WRITE.name], config[APPEND.name]
+    if write not in ("", PLAIN_WRITE) and write.count("?") < UPSERT_PARAMETERS:
+        raise UserError(f"{WRITE.name}: write ? for the key and for the value, got {write!r}")
+    if append and "?" not in append:
+        raise UserError(f"{APPEND.name}: write ? for each parameter, got {append!r}")
 
 
 def build_dialect(config: Mapping[str, Any]) -> Dialect:

@@ -167,3 +167,13 @@ def test_outcome_of_a_failed_commit(server, state, quoted, outcome):
 
     with pytest.raises(outcome):
         server.run(PLAIN_BEGIN | {"sql.abort.error": quoted}, commit)
+
+
+@pytest.mark.parametrize("name", ["sql.write", "sql.append"])
+def test_form_needs_its_parameters(name):
+    protocol = PostgresProtocol()
+    config = parse_settings_and_fill_defaults(protocol.settings, {})
+    for form in ("", *protocol.candidates[name]):
+        protocol.validate(Topology(nodes=()), config | {name: form})
+    with pytest.raises(UserError, match=rf"{name}: write \? for"):
+        protocol.validate(Topology(nodes=()), config | {name: "REPLACE INTO chaos_items VALUES (%s, %s)"})
