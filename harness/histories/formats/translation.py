@@ -175,9 +175,10 @@ def _translate_uncommon_line(line: str, columns: list[str] | None, dropped: set[
         dropped -= _KEPT_FIELDS
     event = {name: value for name, value in event.items() if name not in dropped}
     is_fault = columns is None and event.get("process") == NEMESIS
-    if is_fault or (columns is None and event.get("type") in ("fail", "info")):
-        # Jepsen adds diagnostics, such as `:exception`, to failures. No checker reads them.
+    if is_fault:
         event = {name: value for name, value in event.items() if name in _KEPT_FIELDS or name in _READ_FIELDS}
+    elif columns is None and event.get("type") in ("fail", "info"):
+        event.pop("exception", None)  # Jepsen's stack trace, which no checker reads
     _require_standard_fields(event)
     encoded = msgspec.json.encode(event)
     # No checker distinguishes a set from a list in a fault's value.
