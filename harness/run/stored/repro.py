@@ -86,7 +86,7 @@ def format_faultless_command(spec: Spec, anomalies: Iterable[Anomaly]) -> str:
     """Return the command that repeats a test without its faults, or an empty string if the cause of each
     anomaly is known or includes a fault.
     """
-    is_open = any(a.blame is Blame.SERVER and not a.flaw and a.name != FAILED_RECOVERY for a in anomalies)
+    is_open = any(_merits_rerun(each) and not each.flaw for each in anomalies)
     if not is_open or spec.bugs or find_front_end(spec.workload) is not None:
         return ""
     calm = msgspec.structs.replace(spec, nemesis="none", schedule=None, episodes=Spec().episodes)
@@ -99,12 +99,15 @@ def format_driver_command(spec: Spec, plan: Plan, anomalies: Iterable[Anomaly], 
     """
     protocol = plan.spec.config.get(PROTOCOL_SETTING)
     driver = registry.load("protocols", protocol).second_client if protocol and plan.driver is None else ""
-    is_blamed = any(a.blame is Blame.SERVER and a.name != FAILED_RECOVERY for a in anomalies)
-    if not (driver and can_drive(spec.workload) and is_blamed):
+    if not (driver and can_drive(spec.workload) and any(map(_merits_rerun, anomalies))):
         return ""
     settings = {name: value for name, value in spec.settings.items() if name != CLIENT_PROCESSES.name}
     driven = msgspec.structs.replace(spec, driver=driver, settings=settings)
     return format_repro_command(driven, schedule_file=schedule_file)
+
+
+def _merits_rerun(anomaly: Anomaly) -> bool:
+    return anomaly.blame is Blame.SERVER and anomaly.name != FAILED_RECOVERY
 
 
 def _format_option_values(field: Field, value: Any) -> Iterable[str]:

@@ -1,7 +1,7 @@
 """Lets JoinGroup outlast `request.timeout.ms`, as it does in the Java client and in librdkafka.
 
 A coordinator holds that request until the rebalance ends. aiokafka gives up and sends it again, and at a
-broker that starts its wait anew for each request, the member then never joins.
+broker that restarts its wait for each request, the member then never joins.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ def find_node_by_address(cluster: Cluster, host: str, port: int) -> str | None:
 
 @dataclass
 class Routing:
-    """What the clients of one cluster share. It outlives a client, which an unknown outcome ends."""
+    """Holds the routing state of one cluster, because a client is replaced after an unknown outcome."""
 
     roles: RoleReader = field(default_factory=RoleReader)
     skipped: Counter[str] = field(default_factory=Counter)

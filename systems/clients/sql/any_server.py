@@ -1,4 +1,4 @@
-"""What the protocols `postgres` and `mysql` share: trials of the server's SQL, and clients that avoid
+"""The base of the protocols `postgres` and `mysql`: trials of the server's SQL, and clients that avoid
 read-only nodes.
 """
 
