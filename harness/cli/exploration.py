@@ -7,6 +7,7 @@ from __future__ import annotations
 import os
 import shlex
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -18,7 +19,7 @@ from ...reports.series_junit import make_verdict_case
 from ...reports.terminal import format_anomaly, format_blame
 from ..api import registry
 from ..api.anomalies import severity_sort_key
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.formatting import format_count, shorten_path
 from ..api.results import Verdict
 from ..api.spec import Spec
@@ -38,7 +39,7 @@ from .crash_states import describe_scope, describe_state_finding, print_state_se
 from .output import print_models
 from .progress import Progress
 from .search_progress import SearchProgress
-from .series_options import NO_OPTIONS, SeriesOptions
+from .series_options import NO_OPTIONS, SeriesOptions, report_start_errors
 from .unused_options import print_warning
 
 Details = list[tuple[str, str]]
@@ -81,6 +82,7 @@ def report_exploration(
     out: Path | None = None,
     *,
     series: SeriesOptions = NO_OPTIONS,
+    start_errors: Sequence[StartError] = (),
 ) -> int:
     """Write the reports of the kept runs and the search's page in `out`, print the result and return the
     exit code.
@@ -91,7 +93,7 @@ def report_exploration(
         try_write_report(Path(folder), load_stored_run_outcome(Path(folder)), origin=origin)
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
-    verdict = format_verdict(exploration)
+    verdict = format_verdict(exploration, len(start_errors))
     if untried := exploration.untried_patterns:
         verdict += (
             f"; {format_count(len(untried), 'pattern of yours was', 'patterns of yours were')} not tried"
@@ -123,7 +125,7 @@ def report_exploration(
             click.echo(f"pattern {name} was not tried: {reason}")
         print_models([spec])
         click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
-    code = _compute_exit_code(exploration)
+    code = report_start_errors(start_errors, _compute_exit_code(exploration))
     cases = [make_verdict_case(title, code, verdict, exploration.seconds)]
     for finding, _, details in findings:
         text = "\n".join(f"{label}: {text}" for label, text in details)
@@ -140,7 +142,7 @@ def _compute_exit_code(exploration: Exploration) -> int:
     return VALID if exploration.is_conclusive else UNKNOWN
 
 
-def format_verdict(exploration: Exploration) -> str:
+def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     """Return the line that answers whether the search found an anomaly."""
     is_branching = exploration.strategy == "branch"
     count = exploration.checked if is_branching else exploration.runs
@@ -162,6 +164,8 @@ def format_verdict(exploration: Exploration) -> str:
     if exploration.unrecovered is not None:
         reason, folder = exploration.unrecovered
         return f"unknown: {result}, but {describe_unrecovered_run(folder and shorten_path(folder), reason)}"
+    if failed_starts:
+        return f"unknown: {result}, but {format_count(failed_starts, 'cluster')} did not start"
     if exploration.is_conclusive:
         if exploration.strategy == "enumerate" and exploration.unknown:
             result += f", of which {format_count(exploration.unknown, 'was', 'were')} inconclusive"

@@ -34,7 +34,7 @@ from .help_sections import SectionedCommand
 from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
 from .search_progress import SearchProgress
-from .series_options import SeriesOptions, report_start_errors, with_series_options
+from .series_options import SeriesOptions, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_BUDGET_S = 600
@@ -225,9 +225,7 @@ def command(
         exploration.untried_patterns = explain_untried(own, exploration, spec)
     if keep is not None:
         _save_novel_schedules(keep, exploration)
-    return report_start_errors(
-        start_errors, report_exploration(exploration, spec, as_json, out, series=series)
-    )
+    return report_exploration(exploration, spec, as_json, out, series=series, start_errors=start_errors)
 
 
 def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path | None) -> str:

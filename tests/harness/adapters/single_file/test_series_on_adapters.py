@@ -2,6 +2,7 @@
 
 import json
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
@@ -78,6 +79,16 @@ def test_junit_report_of_a_sweep_shows_a_failed_start():
     Path("redis.toml").write_text(REDIS + UNSTARTABLE)
     run(f"sweep {TEST} --seeds 2 --set log=yes --jobs 1 --junit out.xml", 2)
     assert "a cluster did not start" in Path("out.xml").read_text()
+
+
+def test_junit_report_of_a_search_shows_a_failed_start(tmp_path):
+    Path("redis.toml").write_text(REDIS + f'init_command = "mkdir {tmp_path}/started"')
+    search = "explore --system redis.toml --on local --workload set --set log=yes --strategy mutate"
+    run(f"{search} --nemesis kill --time-limit 8s --budget 1m --jobs 1 --junit out.xml", 2)
+    (outcome,) = ElementTree.parse("out.xml").find(".//testcase[@name='verdict']")
+    assert outcome.tag == "error"
+    assert outcome.get("message").startswith("unknown")
+    assert "did not start" in outcome.get("message")
 
 
 def test_doctor_names_no_deleted_log():
