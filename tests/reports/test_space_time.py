@@ -66,6 +66,12 @@ def test_transactions_of_a_cycle_are_brackets_that_point_to_each_other() -> None
     assert [dot.number for dot in diagram.dots if dot.style == "violation"] == [4]
 
 
+def test_legend_explains_only_the_bars_that_are_drawn() -> None:
+    html = render_report(check_stale_read(227, 232))
+    assert "</b> successful operation<" in html
+    assert "</b> failed operation<" not in html
+
+
 def test_markup_in_a_label_stays_text() -> None:
     html = render_report(check_stale_read(MARKUP, 2, node=MARKUP))
     assert ">write &lt;/text&gt;&lt;script&gt;x&lt;/script&gt;&amp;lt;</text>" in html
