@@ -112,11 +112,11 @@ def parse_poll_cycles(operations: Iterable[Operation]) -> list[Turn]:
 
 
 def collect_final_offsets(operations: Iterable[Operation]) -> list[ResumePoint]:
-    """Return the points at which the group would resume, according to the last `committed` operation."""
+    """Return the points at which the group would resume, according to each `committed` operation."""
     fetches = [o for o in operations if o.f == "committed" and o.outcome == "ok"]
     return [
         ResumePoint(str(p), None if offset is None else int(offset), int(offset or 0), fetch)
-        for fetch in fetches[-1:]
+        for fetch in fetches
         for p, offset in fetch.value
     ]
 

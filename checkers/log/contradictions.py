@@ -48,7 +48,8 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
 
     - writes that definitely failed (reported as `aborted-read`);
     - possibly aborted records that only a read_uncommitted consumer saw;
-    - reads that completed after the final read began;
+    - reads that completed after the final read began, unless the final read passed their offset without a
+      record;
     - records below the log start offset, which were removed on purpose.
     """
     final = partition.final
@@ -59,11 +60,10 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
     found: set[tuple[int, Value]] = set()
     reads = partition.reads
     for offset, value, operation in zip(reads.offset, reads.value, reads.operation, strict=True):
-        if (
-            final.values.get(offset) == value
-            or (offset, value) in found
-            or seen.history_index_of_completion(operation) > began
-        ):
+        if final.values.get(offset) == value or (offset, value) in found:
+            continue
+        is_gap = offset < final.end and offset not in final.values
+        if not is_gap and seen.history_index_of_completion(operation) > began:
             continue
         if offset < final.log_start:
             continue

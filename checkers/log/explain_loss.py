@@ -136,17 +136,22 @@ def explain_vanished_read(place: ExplanationContext, finding: AnomalyInstance, o
         if loss is None
         else f": {describe_cause_of_record_loss(loss, place.get_replica_history(name), place.faults, start)}"
     )
+    is_late = final is not None and finding.detail["read"] > place.seen.history_index_of_completion(
+        final.find_read_covering_offset(place.seen, offset)
+    )
     summary = (
         f"{_format_partition_and_offset(finding)}: process {reading.process} read {format_value(value)} by "
-        f"{format_seconds(known)}, and in the end {now}"
-        f"{tail}"
+        f"{format_seconds(known)}, {'but in the final read' if is_late else 'and in the end'} {now}{tail}"
     )
     beats = [] if writing is None else build_timeline_steps_for_send(place, name, value, writing, loss)
-    beats.append(
+    read = [
         completion_step(reading, f"process {reading.process} reads {format_value(value)} at offset {offset}")
-    )
+    ]
     proof = final_read_step(place, name, offset, f"shows that {now}")
-    beats += mark_violation(proof, f"{format_value(value)} was read, and is gone", beats[-1:])
+    if is_late:
+        beats += proof + mark_violation(read, "the final read found no record there", proof)
+    else:
+        beats += read + mark_violation(proof, f"{format_value(value)} was read, and is gone", read)
     beats += _overwrite_steps(place, name, value, offset)
     return _build_explanation(place, finding, summary, beats, start, loss, min(stood, known))
 

@@ -187,7 +187,10 @@ class Naive:
             ("vanished-read", self.name, value, offset)
             for read, offset, value in self.reads
             if self.final.get(offset) != value
-            and completion(read).index < self.chain[0].invoke.index
+            and (
+                completion(read).index < self.chain[0].invoke.index
+                or offset in set(range(self.end)) - self.final.keys()
+            )
             and not self.failed(value)
         }
 

@@ -129,11 +129,13 @@ def test_a_group_needs_time_to_find_a_new_partition():
 @pytest.mark.parametrize(
     ("fetched", "names"), [(1, []), (0, ["offset-regression"]), (None, ["offset-regression"])]
 )
-def test_the_final_offsets_of_a_group_are_checked(fetched, names):
+@pytest.mark.parametrize("later", [[], [1, 1]])
+def test_the_final_offsets_of_a_group_are_checked(fetched, later, names):
     script = Script()
     commit = {"offsets": [["e/0", 1]], "generation": 1, "outcome": "ok"}
     script.add("consume", None, None, [["e/0", 0, "x"]], commits=[commit], assigned=["e/0"])
-    script.add("committed", None, None, [["e/0", fetched]])
+    for offset in (fetched, *later):
+        script.add("committed", None, None, [["e/0", offset]])
     assert [each.name for each in script.check(GroupChecker().check)[1]] == names
 
 
