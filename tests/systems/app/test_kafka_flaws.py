@@ -60,7 +60,8 @@ def test_a_harmless_restart_of_all_brokers_does_not_explain_a_stall():
 @pytest.mark.parametrize("kind", ["kill", "power"])
 def test_a_rare_race_is_not_waived_with_a_flaw(kind):
     restart = Fault(at_ms=4_000, kind=kind, selector="b1", duration_ms=4_000)
-    specs = (build_release_spec("races", restart, seconds=20, accept=("flaw:*",), seed=n) for n in range(12))
+    # A power loss resets the offsets, and the race needs many inputs after offset 25.
+    specs = (build_release_spec("races", restart, seconds=30, accept=("flaw:*",), seed=n) for n in range(12))
     results = [each for spec in specs for each in execute_spec(spec, root=None).result.results]
     stalls = [each for result in results for each in result.anomalies if each.name == "stalled-partition"]
     assert {(each.blame, each.allowed, each.flaw) for each in stalls} == {("workload", False, msgspec.UNSET)}
