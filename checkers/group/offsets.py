@@ -58,6 +58,8 @@ def _find_regressions(
             found.append(
                 _regression_violation(bound, fetch, _find_backward_commit(acknowledged, bound, fetch))
             )
+        elif fetch.operation.f == "committed":
+            continue  # No member resumes from a final fetch, so the next one has the same bound.
         # Whatever the cause, the acknowledged commit is gone and the group continues from the fetched offset.
         bound = None
         first = place

@@ -62,7 +62,7 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
     for offset, value, operation in zip(reads.offset, reads.value, reads.operation, strict=True):
         if final.values.get(offset) == value or (offset, value) in found:
             continue
-        is_gap = offset < final.end and offset not in final.values
+        is_gap = partition.log_start <= offset < final.end and offset not in final.values
         if not is_gap and seen.history_index_of_completion(operation) > began:
             continue
         if offset < final.log_start:

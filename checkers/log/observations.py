@@ -175,7 +175,7 @@ class Observations:
     configured.
     """
     uncommitted: set[int] = field(default_factory=set)
-    """Operations that reported using read_uncommitted, regardless of the isolation level of the others."""
+    """Operations that used read_uncommitted, regardless of the isolation level of the others."""
 
     def get_or_add_partition(self, name: str) -> Partition:
         found = self.partitions.get(name)
@@ -213,6 +213,9 @@ def collect_observations(
     seen = Observations(history, history.operations, isolation=isolation, foreign=foreign)
     chains: dict[tuple[Any, str], _FinalReadChain] = {}
     for position, operation in enumerate(seen.operations):
+        done = operation.completion
+        if done is not None and done.extra.get("isolation", isolation) == "read_uncommitted":
+            seen.uncommitted.add(position)
         try:
             _add_log_operation_to_index(seen, chains, position, operation)
         except (TypeError, ValueError, KeyError, IndexError, AttributeError) as error:
@@ -244,8 +247,6 @@ def _add_log_operation_to_index(
     completion = operation.completion
     if completion is not None and "isolation" in completion.extra:
         seen.isolation = str(completion.extra["isolation"])
-        if seen.isolation == "read_uncommitted":
-            seen.uncommitted.add(position)
     match operation.f:
         case "assign" | "subscribe" if operation.outcome != "fail":
             (seen.subscribed.add if operation.f == "subscribe" else seen.subscribed.discard)(
