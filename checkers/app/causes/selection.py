@@ -58,11 +58,11 @@ def select_cause(fits: Sequence[Fit]) -> Cause | None:
 
 def rank_possibilities(fits: Sequence[Fit]) -> list[Cause]:
     """Return the rows that survive for most records, and those that add records for which no earlier row
-    does. Of two rows that fit equally many, the more specific one comes first.
+    does. Among rows that fit equally many, a defect that was seen comes first, and then the most specific.
     """
     counts = Counter(cause for fit in fits for cause in fit.causes)
     ranked, rest = [], fits
-    for cause in sorted(counts, key=lambda row: (-counts[row], row.broad, -len(row.predicts))):
+    for cause in sorted(counts, key=lambda row: (-counts[row], not row.seen, row.broad, -len(row.predicts))):
         if 2 * counts[cause] > len(fits) or any(cause in fit.causes for fit in rest):
             ranked.append(cause)
             rest = [fit for fit in rest if cause not in fit.causes]

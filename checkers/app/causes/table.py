@@ -25,6 +25,7 @@ class Cause(msgspec.Struct, frozen=True, eq=False, kw_only=True, forbid_unknown_
     libraries: dict[str, str] = {}
     test: str
     broad: bool = False
+    seen: bool = False
     needless: bool = False
 
     def __post_init__(self) -> None:

@@ -92,6 +92,17 @@ def test_two_survivors_are_candidates_with_facts_and_without_a_change() -> None:
     assert not advice.steps
 
 
+def test_a_defect_that_was_seen_precedes_guesses_that_fit_as_many_records() -> None:
+    plain, unacknowledged = (
+        [Case({"covered", "redelivered"})],
+        [Case({"covered", "redelivered", "unacknowledged"})],
+    )
+    tied = list_candidates(fit_causes([unacknowledged] * 2))
+    assert [each.name for each in tied.candidates] == ["no-acks", "skipped-as-seen", "left-out"]
+    fewer = list_candidates(fit_causes([plain, unacknowledged, unacknowledged]))
+    assert [each.name for each in fewer.candidates] == ["skipped-as-seen", "left-out", "no-acks"]
+
+
 def test_the_only_survivor_stays_a_possibility_with_its_code() -> None:
     fits = fit_causes([[Case({"seek", "below-commit"})]] * 3)
     advice = list_candidates(fits)
