@@ -24,10 +24,13 @@ ALONE = Fault(
     duration_ms=5_000,
     params={"shape": "isolate", "direction": "both", "how": "drop", "clients": False},
 )
+# The isolated node takes 0.8 s for each answer, and timing decides which operations it gets. With the default
+# of 10 clients it answers only about 18, and occasionally none of them is a stale read.
+CLIENTS = 30
 
 
 def test_a_majority_keeps_its_word(tmp_path: Path) -> None:
-    code, said = run(tmp_path, SHELF, "register", ALONE)
+    code, said = run(tmp_path, SHELF, "register", ALONE, clients=CLIENTS)
     assert code == 0, said
     history = read_history(tmp_path / "latest" / "history.jsonl")
     asked = {op.extra["node"] for op in history.ops if not op.is_fault and op.type != "invoke"}
@@ -36,7 +39,7 @@ def test_a_majority_keeps_its_word(tmp_path: Path) -> None:
 
 
 def test_responding_minority_is_not_a_majority(tmp_path: Path) -> None:
-    code, said = run(tmp_path, SHELF, "register", ALONE, settings="sloppy=true")
+    code, said = run(tmp_path, SHELF, "register", ALONE, settings="sloppy=true", clients=CLIENTS)
     assert code == 1, said
     assert set(anomalies(tmp_path)) & {"lost-write", "nonlinearizable", "stale-read"}
     assert "reproduce  chaos test --system " + SHELF in said
