@@ -62,11 +62,12 @@ def rank_possibilities(fits: Sequence[Fit]) -> list[Cause]:
     """
     counts = Counter(cause for fit in fits for cause in fit.causes)
     ranked, rest = [], fits
-    for cause in sorted(counts, key=lambda row: (-counts[row], not row.seen, row.broad, -len(row.predicts))):
+    for cause in sorted(counts, key=lambda row: (-counts[row], row.broad, -len(row.predicts))):
         if 2 * counts[cause] > len(fits) or any(cause in fit.causes for fit in rest):
             ranked.append(cause)
             rest = [fit for fit in rest if cause not in fit.causes]
-    return ranked[:MAX_CANDIDATES]
+    # A defect that was seen moves ahead only now, so that it does not displace a more specific row.
+    return sorted(ranked, key=lambda row: (-counts[row], not row.seen))[:MAX_CANDIDATES]
 
 
 def find_common_code(fits: Sequence[Fit]) -> str | None:

@@ -103,6 +103,12 @@ def test_a_defect_that_was_seen_precedes_guesses_that_fit_as_many_records() -> N
     assert [each.name for each in fewer.candidates] == ["skipped-as-seen", "left-out", "no-acks"]
 
 
+def test_a_defect_that_was_seen_does_not_displace_a_specific_cause() -> None:
+    failed, skipped = [Case({"covered", "call-failed", "unacknowledged"})], [Case({"skipped"})]
+    advice = list_candidates(fit_causes([failed] * 2 + [skipped] * 3))
+    assert "ignored-http-error" in [each.name for each in advice.candidates]
+
+
 def test_the_only_survivor_stays_a_possibility_with_its_code() -> None:
     fits = fit_causes([[Case({"seek", "below-commit"})]] * 3)
     advice = list_candidates(fits)
