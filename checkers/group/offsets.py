@@ -3,10 +3,11 @@
 An offset fetch must not return less than any commit acknowledged before the fetch began. The exception is a
 commit with an unknown outcome, which may arrive late over an abandoned connection and lower the offset. The
 first attempt of a commit that succeeded on a retry is such a commit too. The group then continues from that
-offset, and earlier commits no longer count.
+offset, which replaces the earlier commits as the lower bound.
 
-Such a commit must have exactly the fetched offset, and must have begun before the fetch ended. It cannot
-overwrite another member's commit of a later generation, because the coordinator rejects it from then on.
+Such a commit must have begun before the fetch ended. It must have exactly the fetched offset, unless a member
+can have resumed from it and committed the fetched one. It cannot overwrite another member's commit of a later
+generation, because the coordinator rejects it from then on.
 
 A turn that never reported its result does not explain a lower offset by itself. Its member commits only what
 it has read since it fetched the committed offset as the partition's owner. Commits of earlier owners are
@@ -15,7 +16,7 @@ therefore lower, and once a later owner has committed, the member is fenced.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 
 from ...harness.api.anomalies import Cause
 from ..violations import Violation
@@ -38,57 +39,75 @@ def _find_regressions(
     partition: str, turns: Sequence[Turn], fetches: Sequence[ResumePoint]
 ) -> list[Violation]:
     acknowledged = [c for t in turns for c in t.commits if c.partition == partition and c.outcome == "ok"]
-    unknown = [c for t in turns for c in t.commits if c.partition == partition and c.outcome == "unknown"]
-    unreported = [t for t in turns if not t.told]
     acknowledged.sort(key=lambda c: _completion_index(c))
     found: list[Violation] = []
     first = place = 0
     bound: Commit | None = None
+    lowered: ResumePoint | None = None  # The fetch that showed a late commit in place of `bound`.
     for fetch in fetches:
         while (
             place < len(acknowledged)
             and _completion_index(acknowledged[place]) < fetch.operation.invoke.index
         ):
-            if bound is None or acknowledged[place].offset > bound.offset:
-                bound = acknowledged[place]
+            if bound is None or lowered is not None or acknowledged[place].offset > bound.offset:
+                bound, lowered = acknowledged[place], None
             place += 1
-        if bound is None or (fetch.committed is not None and fetch.committed >= bound.offset):
+        if bound is None or not _is_too_low(fetch, bound, lowered):
             continue
-        if not _is_explained_by_late_commit(fetch, acknowledged[first:place], unknown, unreported):
+        if not _is_explained_by_late_commit(fetch, acknowledged[first:place], turns):
             found.append(
                 _regression_violation(bound, fetch, _find_backward_commit(acknowledged, bound, fetch))
             )
-        elif fetch.operation.f == "committed":
-            continue  # No member resumes from a final fetch, so the next one has the same bound.
-        # Whatever the cause, the acknowledged commit is gone and the group continues from the fetched offset.
-        bound = None
-        first = place
+            bound, first = None, place
+        elif fetch.operation.f != "committed":  # No member resumes from a final fetch.
+            lowered, first = fetch, place
     return found
 
 
+def _is_too_low(fetch: ResumePoint, bound: Commit, lowered: ResumePoint | None) -> bool:
+    if fetch.committed is None:
+        return True
+    if lowered is None or lowered.committed is None:
+        return fetch.committed < bound.offset
+    return fetch.committed < lowered.committed and ended_before_start(lowered.operation, fetch.operation)
+
+
 def _is_explained_by_late_commit(
-    fetch: ResumePoint, acknowledged: Sequence[Commit], unknown: Sequence[Commit], unreported: Sequence[Turn]
+    fetch: ResumePoint, acknowledged: Sequence[Commit], turns: Sequence[Turn]
 ) -> bool:
-    """Return True if one of the `unknown` commits can have overwritten the higher `acknowledged` ones."""
+    """Return True if a commit with an unknown outcome can have overwritten the higher `acknowledged` ones."""
     if fetch.committed is None:
         return False
     higher = [commit for commit in acknowledged if commit.offset > fetch.committed]
-    for late in unknown:
-        if ended_before_start(fetch.operation, late.operation) or any(
-            _fences(commit, late) for commit in higher
-        ):
-            continue
-        # A turn that did not report may have fetched the lowered offset, read on and committed.
-        if late.offset == fetch.committed or (
-            late.offset < fetch.committed
-            and any(
-                not ended_before_start(turn.operation, late.operation)
-                and not ended_before_start(fetch.operation, turn.operation)
-                for turn in unreported
-            )
-        ):
-            return True
-    return False
+    begun = [turn for turn in turns if not ended_before_start(fetch.operation, turn.operation)]
+    commits = [commit for turn in begun for commit in turn.commits if commit.partition == fetch.partition]
+    authors = {c.operation.process for c in commits if c.outcome == "ok" and c.offset == fetch.committed}
+    return any(
+        late.offset == fetch.committed or any(_can_resume_from(late, turn, higher, authors) for turn in begun)
+        for late in commits
+        if late.outcome == "unknown"
+        and late.offset <= fetch.committed
+        and not any(_fences(commit, late) for commit in higher)
+    )
+
+
+def _can_resume_from(late: Commit, turn: Turn, higher: Sequence[Commit], authors: Set[object]) -> bool:
+    """Return True if the turn can have fetched `late` in place of the `higher` commits, and read on.
+
+    A turn that reported its result counts only if its process is among the `authors` of the fetched offset.
+    """
+    if ended_before_start(turn.operation, late.operation):
+        return False
+    if not turn.told:
+        return True
+    return (
+        turn.operation.process in authors
+        and any(each.partition == late.partition and each.committed == late.offset for each in turn.resumed)
+        and not any(
+            commit.operation is turn.operation or ended_before_start(turn.operation, commit.operation)
+            for commit in higher
+        )
+    )
 
 
 def _fences(accepted: Commit, late: Commit) -> bool:
