@@ -56,13 +56,18 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
     if final is None:
         return []
     began = seen.history_index_of_invocation(final.operations[0])
+    ended = seen.history_index_of_completion(final.operations[-1])
     findings: list[AnomalyInstance] = []
     found: set[tuple[int, Value]] = set()
     reads = partition.reads
     for offset, value, operation in zip(reads.offset, reads.value, reads.operation, strict=True):
         if final.values.get(offset) == value or (offset, value) in found:
             continue
-        is_gap = partition.log_start <= offset < final.end and offset not in final.values
+        # A record can have expired before the final read only if it was not read afterwards.
+        start = (
+            final.log_start if seen.history_index_of_invocation(operation) > ended else partition.log_start
+        )
+        is_gap = start <= offset < final.end and offset not in final.values
         if not is_gap and seen.history_index_of_completion(operation) > began:
             continue
         if offset < final.log_start:
