@@ -13,12 +13,15 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
+from .checker import CheckContext
 from .cluster import Cluster
 from .expiry import Party
 from .generators import Generator
 from .history.history import History
+from .impact import Measure
 from .pacer import PacedRun, RunPacer
 from .permitted_anomalies import Cost, Strain
+from .results import Result
 from .scenarios import Execution, ScenarioResult
 from .settings import Setting, Value
 from .system import System
@@ -316,6 +319,15 @@ class Workload(ABC):
         workload, not on the server.
 
         See `System.get_permitted_anomalies`.
+        """
+        return ()
+
+    def measure(
+        self, history: History, context: CheckContext, results: Sequence[Result]
+    ) -> Sequence[Measure]:
+        """Return up to three figures that answer the workload's own question, such as the consumers' lag.
+
+        `results` are those of the checkers. This is called on a new instance, also for stored runs.
         """
         return ()
 

@@ -12,6 +12,7 @@ from ..api.failures import SIGNATURE, identify_anomaly
 from ..api.hazards import UnshownHazard, merge_unshown
 from ..api.history.history import History
 from ..api.history.ops import READ_ONLY_FUNCTIONS
+from ..api.impact import Impact
 from ..api.results import Anomaly, Blame, Result, Verdict
 from ..explain.flaws import list_flaws
 from ..run.checking.advice import AdviceEntry, collect_advice, merge_advice
@@ -105,6 +106,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """The names of the anomalies that are not reported, because an overloaded machine can explain them."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that the run did not show."""
+    impact: Impact | msgspec.UnsetType = msgspec.UNSET
+    """The loss, the outages and the latency."""
 
 
 def describe_unrecovered_run(name: object, reason: str | None) -> str:
@@ -140,6 +143,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         advice=tuple(list_advice(result.results)) or msgspec.UNSET,
         unproven=result.unproven,
         not_shown=result.not_shown,
+        impact=result.impact,
     )
 
 

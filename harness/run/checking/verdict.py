@@ -23,6 +23,7 @@ from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
 from ...api.hazards import UnshownHazard
 from ...api.history.history import History
+from ...api.impact import Impact
 from ...api.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.results import (
     NO_FINAL_READ,
@@ -121,6 +122,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """
     excess: ToleranceExceeded | msgspec.UnsetType = msgspec.UNSET
     """Set if the faults exceeded what the configuration must tolerate."""
+    impact: Impact | msgspec.UnsetType = msgspec.UNSET
+    """The loss, the outages and the latency. Results before 0.12 and of history files have none."""
     unread_because: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The signatures of the accepted failures, if they prevented some or all of the final reads."""
     unchecked: str | msgspec.UnsetType = msgspec.UNSET
