@@ -33,11 +33,10 @@ from .matrix import (
     name_configuration,
     validate_matrix,
 )
-from .table import Table
+from .table import RUNS, Table
 
 MATRIX = "matrix.json"
 SUMMARY = "summary.json"
-RUNS = "runs"
 DEFAULT_ROOT = Path("chaos-sweeps")
 RESUME_COMMAND = "chaos sweep --resume"
 
@@ -230,7 +229,7 @@ class RunDirectoryPruner:
         named = {Path(line["dir"]).name for line in self._table.read_rows() if line["dir"]}
         for spec in list(root.glob(f"*/{store.SPEC}")):
             if spec.parent.name not in named and not spec.parent.is_symlink():
-                store.remove_run_directory(spec.parent)
+                self._delete(spec.parent)
 
     def _keep_if_smallest(self, place: tuple[str, str, str], operations: int, folder: str | None) -> None:
         best = self._best.get(place)
@@ -246,5 +245,11 @@ class RunDirectoryPruner:
     def _delete_if_unneeded(self, folder: str) -> bool:
         if self._needed.get(folder) or not (Path(folder) / store.SPEC).exists():
             return False
-        store.remove_run_directory(Path(folder))
-        return True
+        return self._delete(Path(folder))
+
+    def _delete(self, run: Path) -> bool:
+        """Delete a run unless it lies outside the sweep's directory, to which a symbolic link can lead."""
+        is_own = run.resolve().parent == self._table.run_root.parent.resolve() / RUNS
+        if is_own:
+            store.remove_run_directory(run)
+        return is_own

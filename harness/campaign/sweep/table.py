@@ -23,6 +23,7 @@ from ...run.planning.plan import get_chaos_version
 from ..runs import RunLine
 from .matrix import RunCoordinates
 
+RUNS = "runs"
 ROWS = "runs.jsonl"
 FOLDER = "runs.parquet"
 PARTS = "part-*.parquet"
@@ -62,6 +63,11 @@ class Table:
         self._stored_bytes = 0
         """The size of the complete lines of the file."""
         self._rows = self._read_file() if self._path.exists() else self._read_parquet()
+        self.run_root = folder / RUNS
+        for row in self._rows:
+            # If the sweep was copied or moved, the stored path names a run of the original.
+            if row["dir"]:
+                row["dir"] = str(self.run_root / Path(row["dir"]).name)
         self._stored = len(self._rows) if self._path.exists() else 0
         self._exported: int | None = None
         self._changed: set[int] = set()

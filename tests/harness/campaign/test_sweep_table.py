@@ -1,6 +1,7 @@
 """What a sweep stores about its runs: their directories, their release and their unproven anomalies."""
 
 import json
+import shutil
 
 import pytest
 from pyarrow import parquet
@@ -29,18 +30,36 @@ def failing_run(operations=1, folder=None, unproven=()):
     )
 
 
+def resume_with_run(sweep, seed, operations, real_rows=()):
+    table, place = Table(sweep), RunCoordinates("r", "kill", seed)
+    pruner = RunDirectoryPruner(table, real_rows)
+    folder = sweep / "runs" / f"2027-{seed}"
+    folder.mkdir(parents=True)
+    (folder / "spec.json").touch()
+    table.add(place, pruner.keep_or_delete_run_directory(place, failing_run(operations, str(folder))))
+    pruner.delete_unfinished_runs(sweep / "runs")
+    table.flush()
+
+
+@pytest.mark.parametrize("link", ["", "runs", "runs/2027-0"])
+def test_a_copy_deletes_no_run_of_the_original(tmp_path, link):
+    original, copy = tmp_path / "original", tmp_path / "copy"
+    resume_with_run(original, 0, operations=20)
+    shutil.copytree(original, copy)
+    if link:
+        shutil.rmtree(copy / link)
+        (copy / link).symlink_to(original / link)
+    assert [row["dir"] for row in Table(copy).read_rows()] == [str(copy / "runs/2027-0")]
+    resume_with_run(copy, 1, operations=10)
+    assert (original / "runs/2027-0/spec.json").exists()
+    assert (copy / "runs/2027-0").exists() == bool(link)
+
+
 @pytest.mark.parametrize(("real_rows", "kept"), [((), [1]), (("r",), [0, 1, 2])])
 def test_the_rows_name_exactly_the_kept_directories(tmp_path, real_rows, kept):
     folders = [tmp_path / "runs" / f"2027-{seed}" for seed in range(3)]
     for seed, operations in enumerate([20, 10, 30]):
-        table, place = Table(tmp_path), RunCoordinates("r", "kill", seed)
-        pruner = RunDirectoryPruner(table, real_rows)
-        folders[seed].mkdir(parents=True)
-        (folders[seed] / "spec.json").touch()
-        run = failing_run(operations, str(folders[seed]))
-        table.add(place, pruner.keep_or_delete_run_directory(place, run))
-        pruner.delete_unfinished_runs(tmp_path / "runs")
-        table.flush()
+        resume_with_run(tmp_path, seed, operations, real_rows)
     assert [seed for seed in range(3) if folders[seed].exists()] == kept
     named = [str(folder) if folder.exists() else None for folder in folders]
     assert [row["dir"] for row in Table(tmp_path).read_rows()] == named
