@@ -33,6 +33,7 @@ from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
 from .producer import AiokafkaProducer
+from .rebootstrap import add_rebootstrap
 from .settings import AIOKAFKA_PLAIN, CLIENT_SETTINGS, CONSUMER_PROTOCOL, DETECT_TRUNCATION
 
 CREATE_TOPIC_TIMEOUT_S = 60.0
@@ -57,6 +58,7 @@ class AiokafkaLog:
         add_metadata_backoff()
         install_codecs()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
+        self._brokers = brokers
         self._host = host
         self._names = names
         self._config = _DEFAULTS | dict(config)
@@ -146,7 +148,7 @@ class AiokafkaLog:
             # level.
             version = int(config.get("transaction.version", 2))
             library = partial(
-                kip890.Producer,
+                self._create_extended_producer,
                 transaction_version=version,
                 most_in_flight=config["max.in.flight.requests.per.connection"],
                 adds_all_partitions=config["transaction.add.partitions"] == "all",
@@ -183,6 +185,15 @@ class AiokafkaLog:
         await consumer.start()
         return consumer
 
+    def _create_extended_producer(self, **options: Any) -> Any:
+        producer = kip890.Producer(**options)
+        self._add_recovery(producer.client)
+        return producer
+
+    def _add_recovery(self, client: Any) -> None:
+        if self._config["metadata.recovery.strategy"] == "rebootstrap":
+            add_rebootstrap(client, self._brokers)
+
     def _create_library_consumer(self, **options: Any) -> Any:
         if self._plain:
             consumer = AIOKafkaConsumer(**options)
@@ -191,6 +202,7 @@ class AiokafkaLog:
             consumer.detects_truncation = self._config[DETECT_TRUNCATION]
             consumer.verifies_out_of_range = self._config["verify.out.of.range"]
             consumer.verifies_end_offsets = self.verifies_end_offsets
+            self._add_recovery(consumer._client)
             if self.extends_joins:
                 extend_join_timeout(consumer._client, self._config)
         if self._limits is not None:

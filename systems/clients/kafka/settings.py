@@ -183,4 +183,11 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         "how often a client refreshes its cluster metadata if no error forces a refresh",
         minimum=1,
     ),
+    producer(
+        "metadata.recovery.strategy",
+        "rebootstrap",
+        "whether a client returns to its bootstrap list when none of the brokers that it knows responds, as "
+        "the Java client does by default since 4.0; `aiokafka-plain` never does",
+        choices=("rebootstrap", "none"),
+    ),
 )
