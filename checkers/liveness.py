@@ -9,8 +9,8 @@ A producer is identified by its pipeline (the `key` of a `txn` or `transfer`), o
 `transactional_id` or its process. Attempts during faults, or before the timeouts can have expired, are not
 evidence of a stuck producer.
 
-Every run also reports `failed-recovery`, `crash` and `stall` under this checker's name, from the evidence
-that it collected while the nodes ran (`harness.run.checking.failure_results`).
+Every run also reports `failed-recovery`, `crash`, `stall` and `impossible-reply` under this checker's name,
+from the evidence that it collected while the nodes ran (`harness.run.checking.failure_results`).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ MOST_SHOWN = 10
 class LivenessChecker(Checker):
     description = "after the last fault, every producer makes progress and no transaction stays open forever"
     anomalies: Mapping[str, str] = get_anomaly_descriptions(
-        "producer-stuck", "lso-stuck", "failed-recovery", "crash", "stall"
+        "producer-stuck", "lso-stuck", "failed-recovery", "crash", "stall", "impossible-reply"
     )
 
     def check(self, history: History, context: CheckContext) -> Result:

@@ -8,6 +8,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
 
 from ..harness.api.capabilities import DefiniteFailure, Indeterminate
+from ..harness.api.client_reports import report_if_bug
+from ..harness.api.errors import PROGRAMMING_ERRORS
 from ..harness.api.workload import Completion, Invocation, fail, info
 
 Handler = Callable[[Invocation], Awaitable[Completion]]
@@ -51,6 +53,8 @@ class StoreClient:
                 return fail(f"{type(error).__name__}: {error}")
             if _is_outcome_unknown(error):
                 return info(f"{type(error).__name__}: {error}")
+            if not isinstance(error, PROGRAMMING_ERRORS):  # The worker reports those for any client.
+                report_if_bug(error)
             raise
 
     async def close(self) -> None:

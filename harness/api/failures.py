@@ -1,5 +1,5 @@
-"""Evidence that a system failed in a way that its history does not show: a crash, a failed recovery, a stall
-or inconsistent storage.
+"""Evidence that a system failed in a way that its history does not show: a crash, a failed recovery, a stall,
+inconsistent storage or an impossible reply.
 
 A run stores this evidence in `failures.json`, so that `chaos check` reaches the same verdict later.
 """
@@ -20,6 +20,7 @@ CRASH = "crash"
 FAILED_RECOVERY = "failed-recovery"
 STALL = "stall"
 INCONSISTENT_STORAGE = "inconsistent-storage"
+IMPOSSIBLE_REPLY = "impossible-reply"
 DIVERGENCE = "divergence"
 FAILED_CHECK = "failed-check"
 FAILED_TEST = "failed-test"
@@ -29,6 +30,7 @@ CHECKERS: Final = {
     CRASH: "liveness",
     FAILED_RECOVERY: "liveness",
     STALL: "liveness",
+    IMPOSSIBLE_REPLY: "liveness",
     INCONSISTENT_STORAGE: "divergence",
     DIVERGENCE: "divergence",
     FAILED_CHECK: "compose",

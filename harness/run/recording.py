@@ -24,6 +24,8 @@ NODE_EXITED = "node-exited"
 """The code of the problem that a node has exited or does not start, and that the system is not proven
 at fault.
 """
+CLIENT_ERROR = "client-error"
+"""The code of the problem that a client raised an exception which states no outcome."""
 HEAL_TIMEOUT = "heal-timeout"
 INTERRUPTED = "interrupted"
 

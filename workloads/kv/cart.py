@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, Sets, Siblings
+from ...harness.api.client_reports import report_if_bug
 from ...harness.api.generators import Context, Generator, Rate
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
@@ -120,6 +121,7 @@ def _union_cart_client(store: Siblings) -> Client:
         except DefiniteFailure:
             raise
         except Exception as error:
+            report_if_bug(error)
             raise DefiniteFailure(f"the read before the write: {error}") from None
         return {element for cart in values for element in cart}, context
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Counters, DefiniteFailure, KeyValue
+from ...harness.api.client_reports import report_if_bug
 from ...harness.api.errors import UserError
 from ...harness.api.generators import Context, Generator, Rate, Repeat
 from ...harness.api.permitted_anomalies import Cost, Strain
@@ -125,6 +126,7 @@ def _native_counter_client(store: Counters, retries: int) -> StoreClient:
             except Exception as error:
                 if not left:
                     raise
+                report_if_bug(error)
                 unanswered = error
         return ok(op.value)
 
@@ -139,6 +141,7 @@ def _make_read_modify_write_client(store: KeyValue) -> StoreClient:
         try:
             held = (await store.get(str(op.key))).value or 0
         except Exception as error:
+            report_if_bug(error)
             raise DefiniteFailure(f"the read before the write: {error}") from None
         await store.put(str(op.key), held + int(op.value))
         return ok(op.value)

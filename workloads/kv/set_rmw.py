@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, KeyValue
+from ...harness.api.client_reports import report_if_bug
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Setting
@@ -57,6 +58,7 @@ class SetRmw(SetWorkload):
                 try:
                     held = (await store.get(str(op.key))).value
                 except Exception as error:
+                    report_if_bug(error)
                     raise DefiniteFailure(f"the read before the write: {error}") from None
                 grown = [*(held or []), op.value]
                 if not compares:

@@ -16,6 +16,7 @@ from multiprocessing.connection import Connection
 from typing import Any, cast
 
 from ...api import client_clock, registry
+from ...api.client_reports import receiving_reports
 from ...api.cluster import Cluster
 from ...api.workload import Client, Completion, Invocation, Test, Workload
 from ...client_log import CURRENT_HOST
@@ -129,7 +130,8 @@ async def serve_harness(run: Assignment, operations: socket.socket, queries: Con
         channel.send(messages.RAISED, messages.STARTUP, RaisedError.describe(error))
     else:
         channel.send(messages.RETURNED, messages.STARTUP)
-    problem = await channel.closed
+    with receiving_reports(lambda report: channel.send(messages.REPORTED, 0, (CURRENT_HOST.get(), report))):
+        problem = await channel.closed
     if problem is not None and not isinstance(problem, OSError):
         sys.stderr.write(f"a client process cannot exchange messages with the harness: {problem!r}\n")
 

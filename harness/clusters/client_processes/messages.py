@@ -21,6 +21,8 @@ RETURNED, COMPLETED, RAISED, LOGGED = range(4, 8)
 """The kinds of message from a client process."""
 ADVANCE: Final = 8
 """The request that moves the clock of all clients of the process forward. It gets one response."""
+REPORTED: Final = 9
+"""The message with which a client process forwards a `Report`."""
 STARTUP: Final = 0
 """The client number of the response that reports whether the process has started."""
 

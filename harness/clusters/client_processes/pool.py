@@ -14,6 +14,7 @@ from collections.abc import Callable
 from multiprocessing.connection import Connection
 from typing import Any
 
+from ...api.client_reports import Report, send_report
 from ...api.cluster import Cluster
 from ...api.errors import UserError
 from ...api.workload import Completion, Invocation
@@ -93,6 +94,9 @@ class ClientProcess:
         if kind == messages.LOGGED:
             contextvars.copy_context().run(_log_forwarded_message, *payload)
             return
+        if kind == messages.REPORTED:
+            contextvars.copy_context().run(_forward_report, *payload)
+            return
         response = self._waiting.pop(client, None)
         if response is None or response.done():
             return
@@ -129,6 +133,11 @@ class ClientProcess:
 def _log_forwarded_message(host: str, logger: str, level: int, text: str) -> None:
     CURRENT_HOST.set(host)
     logging.getLogger(logger).log(level, "%s", text)
+
+
+def _forward_report(host: str, report: Report) -> None:
+    CURRENT_HOST.set(host)
+    send_report(report)
 
 
 class RemoteClient:

@@ -6,12 +6,13 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
-from ...api.failures import CHECKERS, SIGNATURE, Failure, is_accepted
+from ...api.failures import CHECKERS, IMPOSSIBLE_REPLY, SIGNATURE, STALL, Failure, is_accepted
 from ...api.history.history import History
 from ...api.results import Anomaly, Result, TimelineEntry, Verdict
 from ...api.scenarios import SCENARIOS_KEY
 from ...histories.fault_intervals import find_fault_intervals
 from ...histories.timeline import fault_entries
+from ..recording import CLIENT_ERROR, Problem
 
 MAX_FAULTS_SHOWN = 5
 
@@ -44,6 +45,22 @@ def to_anomaly(failure: Failure, history: History, accepted: Collection[str] = (
         allowed=is_accepted(failure.signature, accepted),
         data={SIGNATURE: failure.signature, **places},
     )
+
+
+def review_stalls(
+    failures: Sequence[Failure], problems: Sequence[Problem], accepted: Collection[str]
+) -> Sequence[Failure]:
+    """Return the failures, without blame for a stall that the clients' own reports can explain."""
+    if any(problem.code == CLIENT_ERROR for problem in problems):
+        reason = {"doubt": "the client's exception may have caused that"}
+    elif any(
+        each.kind == IMPOSSIBLE_REPLY and not (each.may_be_symptom or is_accepted(each.signature, accepted))
+        for each in failures
+    ):
+        reason = {"excuse": "this may follow from the impossible replies"}
+    else:
+        return failures
+    return [msgspec.structs.replace(each, **reason) if each.kind == STALL else each for each in failures]
 
 
 def add_failures(

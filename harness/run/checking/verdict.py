@@ -45,7 +45,7 @@ from ...histories.normalize.numbers_as_text import compares_strictly
 from ...histories.normalize.type_mismatches import check_read_types
 from ..execution.workers import PHASE_ENDED
 from ..recording import HEAL_TIMEOUT, NODE_EXITED, RECOVERY_TIMEOUT, Phases, Problem
-from .failure_results import add_failures
+from .failure_results import add_failures, review_stalls
 from .fault_windows import FaultWindow as FaultWindow
 from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
@@ -176,6 +176,7 @@ def compute_verdict(
     history that tested too little is `valid` with a caveat in `reason`, instead of `unknown`. `failures`
     are violations unless their signatures are `accepted`.
     """
+    failures = review_stalls(failures, problems, accepted)
     doubtful = [
         Problem(f"{each.describe()}; {each.doubt}", of_cluster=True, code=f"{UNPROVEN}{each.kind}")
         for each in failures

@@ -13,6 +13,7 @@ import random
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from ...api.client_reports import receiving_reports
 from ...api.cluster import ClientFactory, Cluster
 from ...api.deadlines import cancel_and_await_tasks
 from ...api.errors import UserError
@@ -31,6 +32,7 @@ from ..planning.nemesis_selection import list_nemesis_limits
 from ..planning.plan import Plan
 from ..recording import EXITED, INTERRUPTED, OUT_OF_TIME, Interrupt, Recording, RunProgress
 from . import startup
+from .client_evidence import record_report
 from .context import STOP_TIMEOUT_S, TICK_S, RunContext
 from .final_phase import FinalPhase
 from .main_phase import MainPhase
@@ -144,7 +146,9 @@ class Runner:
         group = WorkerGroup(run, test, create_remote_client)
         health = run.health = HealthChecks(plan, test, group.workers, run.writer, self._recording, run.report)
         self._main = MainPhase(run, group, injector, health)
+        reports = contextlib.ExitStack()
         try:
+            reports.enter_context(receiving_reports(partial(record_report, run, group.workers)))
             if run.driven is not None:
                 start_ms = plan.spec.config[START_TIMEOUT.name]
                 run.show_wait("the drivers to start", start_ms)
@@ -166,6 +170,7 @@ class Runner:
                     await group.close()
             raise
         finally:
+            reports.close()
             health.close()
         run.show_wait("the clients to close", CLOSE_TIMEOUT_S * 1000)
         if not run.should_abort:

@@ -6,10 +6,12 @@ import asyncio
 import math
 import random
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from ...api.cluster import ClientFactory
 from ...api.generators import Generator
 from ...api.workload import Test
+from ..recording import CLIENT_ERROR
 from .burst_worker import BurstWorker
 from .context import TICK_S, RunContext
 from .workers import Worker
@@ -36,7 +38,7 @@ class WorkerGroup:
                 host=run.cluster.client_host(host),
                 writer=run.writer,
                 rng=rng,
-                problem=run.report,
+                problem=partial(run.report, code=CLIENT_ERROR),
                 slack_ms=0.0 if run.simulated else TIMER_SLACK_MS,
                 create_remote_client=create_remote_client,
             )

@@ -90,6 +90,8 @@ class Worker:
         """Receives every outcome, with the slot and the time at which its client was opened."""
         self.next_test: Test | None = None
         """A test to switch to between two operations, while the worker runs."""
+        self.last_invocation: int | None = None
+        """The index of the latest invocation, unless that was not recorded."""
         self._opened_ns = 0
         self._back: asyncio.Event | None = None
         """While a fault keeps the worker away, the event that marks its return."""
@@ -110,6 +112,7 @@ class Worker:
 
     def _record_invocation(self, op: Invocation) -> int:
         """Record the start of an operation, and return the number of events in the history."""
+        self.last_invocation = len(self._writer.ops) if self.recording else None
         if self.recording:
             self._writer.append(self._process, "invoke", op.f, key=op.key, value=op.value, extra=op.extra)
         return len(self._writer.ops)

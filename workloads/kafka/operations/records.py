@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Sequence
 from typing import Any
 
 from ....harness.api.capabilities import CorruptRecord, Record, TopicPartition
+from ....harness.api.client_reports import report_if_bug
 from ....harness.api.workload import Completion, fail
 
 PROGRAMMING_ERRORS = (TypeError, AttributeError, NameError, AssertionError)
@@ -61,5 +62,7 @@ async def await_read_or_return_failure_result(reading: Awaitable[Completion]) ->
 
 
 def describe_error(error: BaseException) -> str:
+    """Return an exception as text for the history. If it is a bug of the client, also report that."""
+    report_if_bug(error, library="aiokafka")
     detail = str(error)
     return f"{type(error).__name__}: {detail}" if detail else type(error).__name__

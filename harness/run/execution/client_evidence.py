@@ -1,0 +1,36 @@
+"""Records what the workload's clients report: an impossible reply is a failure, and a bug is a problem."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...api.client_reports import DEFECTS, BugReport, Report
+from ...api.failures import IMPOSSIBLE_REPLY, Failure
+from ...client_log import CURRENT_HOST
+from ..recording import CLIENT_ERROR
+from .context import RunContext
+from .workers import Worker
+
+MAX_FAILURES = 10_000
+
+
+def record_report(run: RunContext, workers: Sequence[Worker], report: Report) -> None:
+    if isinstance(report, BugReport):
+        run.report(f"a client of chaos raised {report.error}", report.trace, code=CLIENT_ERROR)
+        return
+    # A health check also sends requests that a node need not understand.
+    worker = dict(zip(run.plan.topology.clients, workers, strict=True)).get(CURRENT_HOST.get())
+    if worker is None or len(run.recording.failures) >= MAX_FAILURES:
+        return
+    run.recording.failures.append(
+        Failure(
+            kind=IMPOSSIBLE_REPLY,
+            node=worker.node or "",
+            time=run.cluster.now_ns(),
+            summary=f"{worker.node or 'a node'} sent a reply that {DEFECTS[report.defect]}",
+            error=report.exchange,
+            cause=report.defect,
+            ops=None if worker.last_invocation is None else (worker.last_invocation,),
+            may_be_symptom=report.is_recorded,
+        )
+    )
