@@ -39,9 +39,10 @@ from .forked_module import ForkedModule, can_fork
 from .jvm_clock import LISTEN_OPTION, read_jvm_clock
 from .node_file import read_node_environment_file
 from .process import ControlProtocol, NodeEventWriter, parse_environment_path
+from .process_tree import list_main_children
 from .server_options import NOBODY, USER, parse_arguments, parse_environment
 from .server_user import wrap_server_command
-from .stray_processes import kill_descendants, stop_adopted_orphan_processes
+from .stray_processes import kill_descendants, reap_orphans, stop_adopted_orphan_processes
 from .unprivileged import start_command
 
 POLL_INTERVAL_S = 0.2
@@ -78,6 +79,7 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode], *, unprivileg
             clock = FakedClock(offsets, file.advanced_ms, is_java=LISTEN_OPTION in command)
     except UserError as error:
         sys.exit(f"{WRAPPER_FAILED}{error}")
+    helpers = list_main_children(os.getpid())
     become_subreaper()
     resume_self_when_parent_exits()
     if clock is not None:
@@ -85,7 +87,7 @@ def run_external_node(adapter: Callable[[NodeFile], ExternalNode], *, unprivileg
     start = ForkedModule if can_fork(command) else start_command
     program = start(command, cwd=folder, env=os.environ | parse_environment(file.config))
     try:
-        sys.exit(asyncio.run(_supervise_server_process(program, node, file, clock, version)))
+        sys.exit(asyncio.run(_supervise_server_process(program, node, file, clock, version, helpers)))
     finally:
         kill_descendants()
 
@@ -117,6 +119,7 @@ async def _supervise_server_process(
     file: NodeFile,
     clock: FakedClock | None,
     version: str,
+    helpers: Sequence[int] = (),
 ) -> int:
     def apply_clock_request(request: control.Request) -> None:
         # Only the control requests that concern the clock apply to a third-party server.
@@ -140,6 +143,7 @@ async def _supervise_server_process(
     host, port = file.peers[file.name]
     events.write_event(STARTED, Listening(host, port, file.incarnation, version).fields())
     watching = asyncio.ensure_future(poll_node_and_emit_state_changes(node, events))
+    reaping = asyncio.ensure_future(reap_orphans({program.pid, *helpers}))
     # Poll instead of using asyncio's child watcher: the parent-death signal would be tied to the watcher's
     # thread.
     while True:
@@ -148,6 +152,7 @@ async def _supervise_server_process(
             watching.cancel()
             if stopping.is_set():
                 await stop_adopted_orphan_processes(stop_signal)
+            reaping.cancel()
             return code if code >= 0 else 128 - code
         if watching.done():
             # Surface a bug in the adapter, which would otherwise look like an unresponsive server.

@@ -75,15 +75,20 @@ def has_process_exited(pid: int) -> bool:
 
 
 def has_living_child(pid: int) -> bool:
-    """Return True if a child of the process's main thread still runs. Without Linux's `/proc`, return False.
+    """Return True if a child of the process's main thread still runs."""
+    return not all(map(has_process_exited, list_main_children(pid)))
+
+
+def list_main_children(pid: int) -> list[int]:
+    """Return the children of a process's main thread, or none without Linux's `/proc`.
 
     Unlike `list_child_pids`, this does not scan all processes, so it hardly delays a fault.
     """
     try:
         children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
     except OSError:
-        return False
-    return not all(has_process_exited(int(each)) for each in children)
+        return []
+    return [int(each) for each in children]
 
 
 def iter_process_tree(pid: int, *, without: Collection[int] = ()) -> Iterator[int]:

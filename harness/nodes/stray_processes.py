@@ -10,21 +10,43 @@ import contextlib
 import os
 import signal
 import sys
+from collections.abc import Collection
 
 import psutil
 
 from .process_tree import (
     POLL_S,
     list_child_pids,
+    list_main_children,
     read_process_state,
     signal_process_tree,
     wait_for_processes_to_exit,
 )
 
+REAP_INTERVAL_S = 0.25
+
 
 def list_running_children() -> list[int]:
     """Return the children of this process that have not exited, including adopted orphans."""
     return [pid for pid in list_child_pids(os.getpid()) if read_process_state(pid) not in (None, "Z", "X")]
+
+
+async def reap_orphans(own: Collection[int]) -> None:
+    """Keep collecting the exit codes of adopted orphans, as `init` does. A cluster manager that waits for its
+    daemon's process ID to disappear would otherwise wait forever.
+
+    The exit codes of an adapter's subprocesses are left alone. Those are in `own`, or are children of another
+    thread, or are collected by asyncio within one interval.
+    """
+    zombies: set[int] = set()
+    while True:
+        await asyncio.sleep(REAP_INTERVAL_S)
+        earlier = zombies
+        adopted = (pid for pid in list_main_children(os.getpid()) if pid not in own)
+        zombies = {pid for pid in adopted if read_process_state(pid) == "Z"}
+        for pid in zombies & earlier:
+            with contextlib.suppress(ChildProcessError):
+                os.waitpid(pid, os.WNOHANG)
 
 
 async def stop_adopted_orphan_processes(number: signal.Signals) -> None:

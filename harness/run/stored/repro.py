@@ -45,6 +45,8 @@ def format_repro_command(spec: Spec, *, schedule_file: str = "schedule.json") ->
         command = Command(arguments=(), implied=Spec())
         words = ["chaos", "test"]
         always = ALWAYS_SHOWN_FIELDS | ({"time_limit_ms"} if _has_own_time_limit(spec) else set())
+        if registry.is_adapter_file_path(spec.system):  # Its default size is not that of `Spec`.
+            always |= {"nodes"}
         if "time_limit_ms" not in always and gets_default_overtime(spec):
             command = Command(arguments=(), implied=Spec(settings={OVERTIME.name: DEFAULT_MS}))
     default = command.implied
