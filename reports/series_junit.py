@@ -8,8 +8,12 @@ from typing import TYPE_CHECKING
 from ..harness.api.formatting import format_count, shorten_path
 from ..harness.api.results import Verdict
 from ..harness.campaign.exit_codes import INVALID, VALID
-from ..harness.campaign.expect import parse_expected_anomalies
-from ..harness.campaign.expected_results import compute_exit_code, describe_expectation, is_failure
+from ..harness.campaign.expected_results import (
+    compute_exit_code,
+    describe_expectation,
+    is_failure,
+    resolve_expectation,
+)
 from .advice import format_entries
 from .hazards import format_hazards
 from .junit import STATUSES, Case, Status
@@ -32,7 +36,7 @@ def list_seed_cases(group: str, summary: Summary, expect: Sequence[str], omitted
         group, compute_exit_code(summary, expect, has_ended_early=bool(omitted)), sentence
     )
     yield verdict._replace(output="\n".join(format_hazards(summary.not_shown or ())))
-    expected = parse_expected_anomalies(expect)
+    expected = resolve_expectation(expect, summary.runs)
     for run in summary.runs:
         is_expected = run.verdict is Verdict.INVALID and not is_failure(run, expected)
         lines = [f"{found.name}: {found.summary}" for found in run.anomalies]

@@ -47,7 +47,7 @@ class Test(Spec, frozen=True, kw_only=True):
         tuple[str, ...],
         OptionInfo(
             help=(
-                "Exit 0 only if exactly these anomalies are found. "
+                "Exit 0 only if these anomalies are found, and any other is blamed on the same setting. "
                 "'A/B' requires either one; 'may C' allows C."
             ),
             metavar="ANOMALY",

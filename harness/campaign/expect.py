@@ -6,8 +6,9 @@ may duplicate                        runs may show it
 lost-write; may duplicate            both parts hold
 -                                    nothing is ever found
 
-Any anomaly that is not named is unexpected. A list (in chaos.toml, or from repeating `--expect`) is
-equivalent to its items joined by ';'.
+Any other anomaly is unexpected, unless it is blamed on the same setting as an expected one. That exception
+lets a later release find more consequences of a setting without failing the tests that already know it to be
+unsafe. A list (in chaos.toml, or from repeating `--expect`) is equivalent to its items joined by ';'.
 """
 
 from __future__ import annotations
@@ -16,9 +17,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import msgspec
 
+from ..api.anomalies import Severity, get_anomaly_definition
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.formatting import format_count
+from ..api.hazards import UnshownHazard
 from ..api.results import Verdict
+from .runs import Finding
 
 NOTHING = "-"
 
@@ -50,6 +54,8 @@ class Expectation(msgspec.Struct, frozen=True):
 
     must: tuple[tuple[str, ...], ...] = ()
     may: tuple[str, ...] = ()
+    unsafe: frozenset[tuple[str, Severity]] = frozenset()
+    """The settings behind the expected anomalies, each with the worst severity that it excuses."""
 
     @property
     def allowed_anomaly_names(self) -> frozenset[str]:
@@ -64,6 +70,52 @@ class Expectation(msgspec.Struct, frozen=True):
 
     def find_unexpected_anomalies(self, found: Iterable[str]) -> list[str]:
         return sorted(set(found) - self.allowed_anomaly_names)
+
+    def with_causes(self, findings: Iterable[Finding], unshown: Iterable[UnshownHazard] = ()) -> Expectation:
+        """Return the expectation with the settings on which its anomalies are blamed.
+
+        For an anomaly that has not occurred, the `unshown` hazards name the setting. An optional anomaly
+        excuses nothing more severe, because a test that tolerates duplicates must still fail on a loss.
+        """
+        causes = [(each.name, setting) for each in findings for setting in each.settings or () if setting]
+        causes += [(name, each.settings[0].partition("=")[0]) for each in unshown for name in each.anomalies]
+        worst = {name: get_anomaly_definition(name).severity for name in self.may}
+        worst |= {name: Severity.LOST for group in self.must for name in group}
+        unsafe = {(setting, worst[name]) for name, setting in causes if name in worst}
+        return msgspec.structs.replace(self, unsafe=self.unsafe | unsafe)
+
+    def is_related(self, finding: Finding) -> bool:
+        """Return True if a finding is not named, but is blamed only on the settings behind those that are."""
+        if not finding.settings or finding.name in self.allowed_anomaly_names:
+            return False
+        severity = get_anomaly_definition(finding.name).severity
+        return {setting for setting, worst in self.unsafe if severity >= worst}.issuperset(finding.settings)
+
+    def list_names(self, findings: Iterable[Finding]) -> list[str]:
+        """Return the distinct names of the findings, without the related ones."""
+        return list(dict.fromkeys(each.name for each in findings if not self.is_related(each)))
+
+    def list_unexpected(self, findings: Iterable[Finding]) -> list[str]:
+        """Return the distinct names of the findings that fail the test, in their order."""
+        return [name for name in self.list_names(findings) if name not in self.allowed_anomaly_names]
+
+    def describe_found(self, findings: Sequence[Finding]) -> str:
+        """Return the names of the findings, and those of the related ones separately with their settings."""
+        names = ", ".join(self.list_names(findings)) or "nothing"
+        related = [each for each in findings if self.is_related(each)]
+        if not related:
+            return names
+        settings = dict.fromkeys(str(setting) for each in related for setting in each.settings or ())
+        others = ", ".join(dict.fromkeys(each.name for each in related))
+        return f"{names}; also found, and blamed on the same setting ({', '.join(settings)}): {others}"
+
+    def widen(self, findings: Sequence[Finding]) -> list[str]:
+        """Return the items of the nearest expectation that the findings meet."""
+        found = {each.name for each in findings}
+        must = tuple(group for group in self.must if found.intersection(group))
+        may = (*self.may, *(name for group in self.must if group not in must for name in group))
+        may += tuple(Expectation(must, may).with_causes(findings).list_unexpected(findings))
+        return [*map("/".join, must), *(f"may {name}" for name in may)]
 
     def decide(
         self,

@@ -48,6 +48,8 @@ class Finding(msgspec.Struct, frozen=True):
     """The signature of a crash or other failure. A run has one finding for each."""
     flaws: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The known flaws of the tested release to which all the anomalies are attributed."""
+    settings: tuple[str | None, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The settings on which the anomalies are blamed, with None for those that have another cause."""
 
     @property
     def identity(self) -> str:
@@ -185,9 +187,23 @@ def group_anomalies_by_name(
             faults=_find_faults_involved_in_anomaly(found, history),
             signature=found[0].data.get(SIGNATURE, msgspec.UNSET),
             flaws=list_flaws(found) or msgspec.UNSET,
+            settings=_list_blamed_settings(found),
         )
         for found in sorted(by_name.values(), key=lambda found: severity_sort_key(found[0].name))
     )
+
+
+def get_blamed_setting(anomaly: Anomaly) -> str | None:
+    """Return the setting that permits an anomaly, unless the anomaly recurred with its safe value."""
+    choice, rerun = anomaly.permitted_by, anomaly.weighed
+    if choice is None or (rerun and not rerun.silent and choice.setting in rerun.safe):
+        return None
+    return choice.setting
+
+
+def _list_blamed_settings(anomalies: list[Anomaly]) -> tuple[str | None, ...] | msgspec.UnsetType:
+    settings = tuple(dict.fromkeys(map(get_blamed_setting, anomalies)))
+    return settings if any(settings) else msgspec.UNSET
 
 
 def _first_provable_time(anomalies: list[Anomaly], history: History | None) -> Detection | None:

@@ -25,7 +25,6 @@ from ..campaign.ci import corpus, run, suite
 from ..campaign.ci.searches import run_search_of_test
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from ..campaign.expect import parse_expected_anomalies
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine
 from ..campaign.shard import Shard
@@ -229,11 +228,7 @@ def _record_failures(
             )
             continue
         failed = answer.failures[0].run
-        found = next(
-            f
-            for f in failed.anomalies
-            if parse_expected_anomalies(test.expect).find_unexpected_anomalies([f.name])
-        )
+        found = next(each for each in failed.anomalies if each.name in answer.failures[0].unexpected)
         spec = test.to_run_spec(failed.seed)
         failing = spec if test.explore is None else _read_spec_of_stored_run(failed)
         plan = resolve_plan(failing)

@@ -21,11 +21,10 @@ from ..campaign.coverage import (
 )
 from ..campaign.definition import Test
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
-from ..campaign.expect import parse_expected_anomalies
 from ..campaign.expected_results import (
+    FailureWatch,
     compute_exit_code,
     describe_expectation,
-    is_failure,
     validate_expected_anomalies,
 )
 from ..campaign.explore.steering import Steering, can_use_coverage_guided_search
@@ -199,7 +198,7 @@ def run_many_seeds(
         nothing = Summary(verdict=Verdict.VALID, reason=f"shard {series.shard} has no seeds", runs=())
         return series.report_empty_shard(format_summary_json(nothing))
     spec, runs = msgspec.structs.replace(spec, seed=seeds.start), len(seeds)
-    expected = parse_expected_anomalies(expect)
+    watch = FailureWatch(expect)
     progress = Progress(quiet=as_json)
     lines: list[RunLine] = []
 
@@ -218,7 +217,7 @@ def run_many_seeds(
     def handle_finished_run(number: int, run: RunLine) -> None:
         steering.record_finished_run(number, run)
         print_run(run)
-        if is_failure(run, expected):
+        if watch.has_failed(run):
             engine.record_failure()
 
     obstacle = ""
@@ -227,7 +226,7 @@ def run_many_seeds(
             engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
     except UserError as error:
         # An error in one seed must not hide what an earlier seed has found.
-        if not any(run.verdict == Verdict.INVALID and is_failure(run, expected) for run in lines):
+        if not any(run.verdict == Verdict.INVALID and watch.has_failed(run) for run in lines):
             raise
         obstacle = str(error)
     omitted = ""

@@ -158,8 +158,8 @@ class Chaos:
 
         `options` are those of `chaos test`: `workload`, `nemesis`, `system`, `nodes`, `clients`, `rate`,
         `time_limit` (seconds, or text such as "30s"), `settings` (a mapping), `bugs`, `on`, `profile`,
-        `schedule` (a file), …; and `cores`. With `expect`, the test fails unless exactly these anomalies are
-        found; with `situations`, unless some run has reached each.
+        `schedule` (a file), …; and `cores`. With `expect`, the test fails unless these anomalies are found,
+        and any other is blamed on the same setting; with `situations`, unless some run has reached each.
         """
         __tracebackhide__ = True
         from ..campaign.resolution import build_test_from_user_options
@@ -257,6 +257,7 @@ class Chaos:
             compute_exit_code,
             decide_runs,
             describe_expectation,
+            format_as_key,
             validate_expected_anomalies,
         )
         from ..campaign.runs import list_advice_of_series
@@ -285,7 +286,8 @@ class Chaos:
         is_tolerated = thin and code == UNKNOWN and not decide_runs(summary.runs, expected).unproven
         if code != VALID and not is_tolerated:
             pytest.fail(
-                heading + format_failure_message(summary, describe_expectation(summary, expected)),
+                heading
+                + format_failure_message(summary, describe_expectation(summary, expected, format_as_key)),
                 pytrace=False,
             )
         remarks = [entry for entry in list_advice_of_series(summary.runs) if not entry.anomalies]

@@ -2,11 +2,13 @@
 
 import json
 import os
+import re
 import runpy
 import shutil
 import subprocess
 import sys
 from pathlib import Path
+from xml.etree import ElementTree
 
 import msgspec
 import pytest
@@ -31,20 +33,20 @@ def run_pytest(folder, *options):
 
 @pytest.mark.long
 @pytest.mark.parametrize("folder", sorted(RELEASED.glob("*/failures")), ids=lambda path: path.parent.name)
-@pytest.mark.may_skip
 def test_shrunk_failures_recur(folder, tmp_path):
-    if not series.is_recorded_environment():
-        pytest.skip("a seed gives the recorded run only with the versions in series.json")
     recorded = json.loads((folder / "fingerprints.json").read_text())
     shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
-    done = run_pytest(tmp_path)
+    done = run_pytest(tmp_path, "--junitxml=junit.xml")
     assert f"\n{len(recorded)} failed in" in done.stdout, done.stdout
-    runs = {series.fingerprint_run(path.parent): path for path in tmp_path.rglob("result.json")}
-    assert runs.keys() == set(recorded.values()), "add the changed default to former_defaults.toml"
-    for name, fingerprint in recorded.items():
-        anomaly = runpy.run_path(folder / name)["__doc__"].split()[0]
-        results = json.loads(runs[fingerprint].read_text())["results"]
+    for case in ElementTree.parse(tmp_path / "junit.xml").iter("testcase"):
+        anomaly = runpy.run_path(folder / f"{case.get('name')}.py")["__doc__"].split()[0]
+        run = Path(re.search(r"(\S+)/report.html", case.findtext("failure"))[1])
+        results = json.loads((tmp_path / run / "result.json").read_text())["results"]
         assert anomaly in {each["name"] for result in results for each in result["anomalies"]}
+    # Another version of Python or aiokafka may schedule a seed differently.
+    if series.is_recorded_environment():
+        runs = {series.fingerprint_run(path.parent) for path in tmp_path.rglob("result.json")}
+        assert runs == set(recorded.values()), "add the changed default to former_defaults.toml"
 
 
 @pytest.mark.long

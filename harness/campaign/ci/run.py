@@ -7,7 +7,7 @@ rerun to report how often it recurs.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import zip_longest
 from pathlib import Path
 
@@ -27,11 +27,25 @@ from ...run.stored.node_data import remove_node_data
 from ...run.stored.repro import format_repro_command
 from ..coverage import describe_unreached_system_states, required_situations
 from ..engine import Engine
-from ..expect import Decision, parse_expected_anomalies
-from ..expected_results import decide_runs, is_failure
+from ..expect import Decision, Expectation, parse_expected_anomalies
+from ..expected_results import (
+    FailureWatch,
+    decide_runs,
+    format_as_key,
+    is_failure,
+    list_findings,
+    resolve_expectation,
+)
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
-from ..runs import RunLine, describe_unrecovered_run, list_advice_of_series, list_unshown_hazards
+from ..runs import (
+    Finding,
+    RunLine,
+    describe_unrecovered_run,
+    group_anomalies_by_name,
+    list_advice_of_series,
+    list_unshown_hazards,
+)
 from ..shard import Shard
 from ..tally import Tally
 from .corpus import Entry, replay_spec
@@ -57,6 +71,8 @@ class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
     """The most severe of the unexpected anomalies, with its timeline."""
     report: str | None = None
     """The path of the run's HTML report."""
+    unexpected: tuple[str, ...] = ()
+    """The names of the anomalies that fail the test, most severe first."""
 
 
 class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,8 +95,10 @@ class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The anomalies that the settings permit, but that no run showed."""
 
 
-def add_details(failure: FailedRun, expect: Sequence[str]) -> FailedRun:
+def add_details(failure: FailedRun, expected: Expectation) -> FailedRun:
     """Return the failure with the anomaly and the report that its run directory holds."""
+    unexpected = expected.list_unexpected(failure.run.anomalies)
+    failure = msgspec.structs.replace(failure, unexpected=tuple(unexpected))
     if failure.run.dir is None:
         return failure
     folder = Path(failure.run.dir)
@@ -88,23 +106,24 @@ def add_details(failure: FailedRun, expect: Sequence[str]) -> FailedRun:
         anomalies = store.read_result(folder, RunResult).anomalies
     except (OSError, msgspec.MsgspecError):
         return failure
-    unexpected = parse_expected_anomalies(expect).find_unexpected_anomalies(each.name for each in anomalies)
-    worst = next((each.name for each in failure.run.anomalies if each.name in unexpected), None)
+    worst = (each for each in anomalies if each.name in unexpected[:1])
     report = folder / "report.html"
     return msgspec.structs.replace(
         failure,
-        anomaly=next((each for each in anomalies if each.name == worst), None),
+        anomaly=next(
+            (each for each in worst if expected.list_unexpected(group_anomalies_by_name([each]))), None
+        ),
         report=shorten_path(report) if report.exists() else None,
     )
 
 
-def select_advice(runs: Iterable[RunLine], expect: Sequence[str]) -> tuple[AdviceEntry, ...]:
+def select_advice(runs: Sequence[RunLine], expected: Expectation) -> tuple[AdviceEntry, ...]:
     """Return the advice of a test's runs, without that for the anomalies which the test expects."""
-    expected = parse_expected_anomalies(expect)
+    unexpected = set(expected.list_unexpected(list_findings(runs)))
     return tuple(
         entry
         for entry in list_advice_of_series(runs)
-        if not entry.anomalies or expected.find_unexpected_anomalies(entry.anomalies)
+        if not entry.anomalies or unexpected.intersection(entry.anomalies)
     )
 
 
@@ -119,7 +138,6 @@ class _Replay:
         self.spec = replay_spec(entry, None if test is None else test.to_run_spec(0))
         self.origin = describe_other_build(entry.spec.chaos_version, entry.build)
         self.expect = () if test is None else test.expect
-        self._expected = parse_expected_anomalies(self.expect)
         self.run: RunLine | None = None
         self.search: NearbySearch | None = None
 
@@ -131,8 +149,14 @@ class _Replay:
         if self.origin and registry.is_simulated(self.spec.backend) and not self._shows_failure(run):
             self.search = NearbySearch(self.spec, self._shows_failure)
 
+    def get_expectation(self, run: RunLine) -> Expectation:
+        """Return what the test expects of a run. The recorded anomaly fails until the test names it."""
+        named = parse_expected_anomalies(self.expect)
+        has_recurred = self.entry.anomaly in named.list_unexpected(run.anomalies)
+        return named if has_recurred else resolve_expectation(self.expect, [run])
+
     def does_run_count_as_failure(self, run: RunLine) -> bool:
-        return is_failure(run, self._expected)
+        return is_failure(run, self.get_expectation(run))
 
     def _shows_failure(self, run: RunLine) -> bool:
         return self.does_run_count_as_failure(run) or any(
@@ -243,10 +267,10 @@ class SuiteRunner:
             asked=1 + (search.size if search else 0),
             runs=len(runs),
             found={f.name: 1 for f in run.anomalies},
-            failures=(add_details(failure, replay.expect),) if outcome == FAILED else (),
+            failures=(add_details(failure, replay.get_expectation(run)),) if outcome == FAILED else (),
             seconds=round(sum(each.wall_seconds for each in runs), 2),
             notes=(replay.origin,) if replay.origin else (),
-            advice=select_advice([run], replay.expect),
+            advice=select_advice([run], replay.get_expectation(run)),
         )
 
     def _fails_as_recorded(self, replay: _Replay) -> bool:
@@ -262,11 +286,12 @@ class SuiteRunner:
     def run(self) -> list[SuiteTestResult]:
         """Run the tests and return one result per test, in suite order."""
         runs: dict[str, list[RunLine]] = {test.name: [] for test in self._tests}
+        watches = {test.name: FailureWatch(test.expect) for test in self._tests}
         total = sum(test.seeds for test in self._tests)
 
         def record_run_and_report_progress(test: Test, run: RunLine) -> None:
             runs[test.name].append(run)
-            if is_failure(run, parse_expected_anomalies(test.expect)):
+            if watches[test.name].has_failed(run):
                 self._engine.record_failure()
             self._observe(sum(map(len, runs.values())), total, run)
 
@@ -278,14 +303,10 @@ class SuiteRunner:
 
     def _build_test_result_from_runs(self, test: Test, runs: list[RunLine]) -> SuiteTestResult:
         tally = Tally.from_runs(runs)
-        expected = parse_expected_anomalies(test.expect)
-        surprising = [
-            run for run in runs if expected.find_unexpected_anomalies(f.name for f in run.anomalies)
-        ]
-        failures = tuple(
-            add_details(self._rerun_failing_seed(test, run), test.expect) for run in surprising[:3]
-        )
-        outcome, reason = _decide_test_outcome(test, runs, tally, surprising)
+        expected = resolve_expectation(test.expect, runs)
+        surprising = [run for run in runs if expected.list_unexpected(run.anomalies)]
+        failures = tuple(add_details(self._rerun_failing_seed(test, run), expected) for run in surprising[:3])
+        outcome, reason = _decide_test_outcome(test, runs, tally, expected)
         # Only a budget is a request to decide a test on some of its seeds.
         is_aborted = self._engine.interrupted or self._engine.has_failed_fast or self._engine.start_errors
         if is_aborted and len(runs) < test.seeds and outcome == PASSED:
@@ -321,7 +342,7 @@ class SuiteRunner:
             seconds=round(sum(run.wall_seconds for run in runs), 2),
             notes=notes,
             unrecovered=next((run.dir for run in runs if run.unrecovered), None),
-            advice=select_advice(runs, test.expect),
+            advice=select_advice(runs, expected),
             not_shown=list_unshown_hazards(runs) or msgspec.UNSET,
         )
 
@@ -392,14 +413,22 @@ def describe_unmet(decision: Decision, scope: str) -> tuple[str, str] | None:
     return outcome, f"these expected anomalies were not found in {scope}: {', '.join(decision.missing)}"
 
 
+def describe_unexpected(expected: Expectation, findings: Sequence[Finding], scope: str) -> str:
+    """Name the anomalies that fail a test and, if it expects others, the expectation that would pass."""
+    found = f"{', '.join(expected.list_unexpected(findings))} {scope}"
+    if not expected.allowed_anomaly_names:
+        return found
+    return f"unexpected {found}; if that is acceptable, use {format_as_key(expected.widen(findings))}"
+
+
 def _decide_test_outcome(
-    test: Test, runs: list[RunLine], tally: Tally, surprising: list[RunLine]
+    test: Test, runs: list[RunLine], tally: Tally, expected: Expectation
 ) -> tuple[str, str]:
     if not runs:
         return UNKNOWN, NOT_RUN
-    if surprising:
-        names = dict.fromkeys(finding.name for run in surprising for finding in run.anomalies)
-        return FAILED, f"{', '.join(names)} in {len(surprising)} of {len(runs)} runs"
+    findings = list_findings(runs)
+    if failed := sum(bool(expected.list_unexpected(run.anomalies)) for run in runs):
+        return FAILED, describe_unexpected(expected, findings, f"in {failed} of {len(runs)} runs")
     decision = decide_runs(runs, test.expect, has_ended_early=len(runs) < test.seeds)
     if test.expect and (unmet := describe_unmet(decision, format_count(len(runs), "run"))):
         return unmet
@@ -417,7 +446,7 @@ def _decide_test_outcome(
         unreached = describe_unreached_system_states(system, never, test.workload, test.nemesis)
         return UNKNOWN, f"{format_count(len(runs), 'run')} {unreached}"
     if tally.found:
-        return PASSED, f"found as expected: {', '.join(tally.found)}"
+        return PASSED, f"found as expected: {expected.describe_found(findings)}"
     reason = f"no anomaly in {format_count(len(runs) - len(unknown), 'run')}"
     return PASSED, f"{reason}; {len(unknown)} inconclusive, which is allowed" if unknown else reason
 

@@ -11,13 +11,14 @@ from ...run.planning.random_settings import mark_random_settings
 from ...run.stored import store
 from ...run.stored.repro import format_repro_command
 from ..engine import Budget
-from ..expect import parse_expected_anomalies
+from ..expect import Expectation
+from ..expected_results import FailureWatch, list_findings, resolve_expectation
 from ..explore.branching.start import run_branching_search
 from ..explore.enumeration.repertoire import build_pattern_runs
 from ..explore.patterns import BUNDLED, read_patterns
 from ..explore.search import Exploration
 from ..process_pool import After
-from ..runs import RunLine
+from ..runs import Finding, RunLine
 from .run import (
     FAILED,
     NOT_RUN,
@@ -26,6 +27,7 @@ from .run import (
     FailedRun,
     SuiteTestResult,
     add_details,
+    describe_unexpected,
     describe_unmet,
     select_advice,
 )
@@ -40,15 +42,18 @@ def run_search_of_test(
     """Search for the test's `explore` time, or for what remains of the suite's budget. The search ends at the
     first anomaly that the test does not expect. Raises `KeyboardInterrupt` if it is interrupted.
     """
-    expected = parse_expected_anomalies(test.expect)
+    watch = FailureWatch(test.expect)
     wanted_s = parse_duration_ms(str(test.explore), "explore") / 1000
     left_s = remaining.remaining_seconds
     seconds = wanted_s if left_s is None else max(0.0, min(wanted_s, left_s))
-    failed: list[tuple[Spec, RunLine]] = []
+    stored: list[tuple[Spec, RunLine]] = []
+    has_failed = False
 
-    def keep_if_unexpected(spec: Spec, run: RunLine) -> None:
-        if expected.find_unexpected_anomalies(finding.name for finding in run.anomalies):
-            failed.append((spec, run))
+    def keep_run(spec: Spec, run: RunLine) -> None:
+        nonlocal has_failed
+        if run.anomalies:
+            stored.append((spec, run))
+            has_failed |= watch.has_failed(run)
 
     searched = mark_random_settings(test.to_run_spec())
     exploration = run_branching_search(
@@ -57,14 +62,19 @@ def run_search_of_test(
         root=root,
         after=after,
         cores=cores,
-        observe=lambda exploration: bool(failed),
-        on_stored=keep_if_unexpected,
+        observe=lambda exploration: has_failed,
+        on_stored=keep_run,
         patterns=build_pattern_runs(searched, read_patterns([BUNDLED], searched.system)),
         given=("nodes", "time_limit_ms"),
     )
     if exploration.interrupted:
         raise KeyboardInterrupt
-    outcome, reason = _decide_outcome(test, exploration, bool(failed), has_ended_early=seconds < wanted_s)
+    runs = [run for _, run in stored]
+    expected = resolve_expectation(test.expect, runs)
+    failed = [(spec, run) for spec, run in stored if expected.list_unexpected(run.anomalies)]
+    outcome, reason = _decide_outcome(
+        expected, exploration, list_findings(runs), has_ended_early=seconds < wanted_s
+    )
     return SuiteTestResult(
         name=test.name,
         outcome=outcome,
@@ -72,8 +82,8 @@ def run_search_of_test(
         asked=exploration.runs,
         runs=exploration.runs,
         found={finding.name: 1 for finding, _ in exploration.found},
-        failures=tuple(_describe_failure(test, spec, run) for spec, run in failed[:MAX_FAILURES]),
-        advice=select_advice((run for _, run in failed), test.expect),
+        failures=tuple(_describe_failure(expected, spec, run) for spec, run in failed[:MAX_FAILURES]),
+        advice=select_advice([run for _, run in failed], expected),
         seconds=exploration.seconds,
         unrecovered=exploration.unrecovered and exploration.unrecovered[1],
         notes=(f"searched for {seconds:.0f} of {wanted_s:g} s: the budget is spent",)
@@ -82,27 +92,26 @@ def run_search_of_test(
     )
 
 
-def _describe_failure(test: Test, spec: Spec, run: RunLine) -> FailedRun:
+def _describe_failure(expected: Expectation, spec: Spec, run: RunLine) -> FailedRun:
     repro = format_repro_command(spec, schedule_file=shorten_path(f"{run.dir}/{store.SCHEDULE}"))
     failure = FailedRun(run=run, repro=repro, again="found by the search, and again in an ordinary run")
-    return add_details(failure, test.expect)
+    return add_details(failure, expected)
 
 
 def _decide_outcome(
-    test: Test, exploration: Exploration, has_failed: bool, *, has_ended_early: bool
+    expected: Expectation, exploration: Exploration, findings: list[Finding], *, has_ended_early: bool
 ) -> tuple[str, str]:
-    names = list(dict.fromkeys(finding.name for finding, _ in exploration.found))
     branches = f"{exploration.branches} branches"
-    if has_failed:
+    if expected.list_unexpected(findings):
         where = f"within {branches}" if exploration.runs else "with a known pattern"
-        return FAILED, f"{', '.join(names)} {where}"
-    if not (exploration.runs or names):
+        return FAILED, describe_unexpected(expected, findings, where)
+    if not (exploration.runs or findings):
         return UNKNOWN, NOT_RUN
-    decision = parse_expected_anomalies(test.expect).decide(names, has_ended_early=has_ended_early)
+    decision = expected.decide(expected.list_names(findings), has_ended_early=has_ended_early)
     if unmet := describe_unmet(decision, branches):
         return unmet
-    if names:
-        return PASSED, f"found as expected: {', '.join(names)}"
+    if findings:
+        return PASSED, f"found as expected: {expected.describe_found(findings)}"
     if not exploration.is_conclusive:
         return UNKNOWN, f"the search of {branches} was inconclusive: run `chaos explore` for details"
     return PASSED, f"no anomaly in {branches}, of which {exploration.checked} were checked"

@@ -1,0 +1,94 @@
+"""An expected anomaly excuses the others that are blamed on its setting, and no more."""
+
+import shlex
+
+import pytest
+
+from chaos_harness.harness.api.hazards import UnshownHazard
+from chaos_harness.harness.api.results import AblationResult, Anomaly, UnsafeSetting, Verdict
+from chaos_harness.harness.campaign.expected_results import (
+    FailureWatch,
+    compute_exit_code,
+    describe_expectation,
+)
+from chaos_harness.harness.campaign.runs import RunLine, group_anomalies_by_name
+from chaos_harness.harness.campaign.tally import summarize_runs
+
+
+def blame(name, setting=None, **fields):
+    return Anomaly(
+        name=name, summary="", ops=(), permitted_by=setting and UnsafeSetting(setting, 1, 2), **fields
+    )
+
+
+def make_run(*anomalies, seed=0, **fields):
+    return RunLine(
+        seed=seed,
+        verdict=Verdict.INVALID if anomalies else Verdict.VALID,
+        reason=None,
+        anomalies=group_anomalies_by_name(anomalies),
+        ops={},
+        situations={},
+        sim_seconds=0,
+        wall_seconds=0,
+        dir=None,
+        **fields,
+    )
+
+
+LOST, DUPLICATE = blame("lost-write", "acks"), blame("duplicate", "acks")
+PERMITS_LOSS = (UnshownHazard(settings=("acks=1",), anomalies=("lost-write",)),)
+
+
+@pytest.mark.parametrize(
+    ("expect", "runs"),
+    [
+        ("lost-write", [make_run(LOST, DUPLICATE)]),
+        ("lost-write", [make_run(DUPLICATE), make_run(LOST)]),
+        ("duplicate", [make_run(LOST, DUPLICATE)]),
+        ("may lost-write", [make_run(DUPLICATE, not_shown=PERMITS_LOSS)]),
+    ],
+)
+def test_an_anomaly_of_the_same_setting_is_printed_and_passes(expect, runs):
+    summary = summarize_runs(runs)
+    assert compute_exit_code(summary, [expect]) == 0
+    assert "blamed on the same setting (acks): " in describe_expectation(summary, [expect])
+
+
+@pytest.mark.parametrize(
+    ("expect", "runs", "unexpected"),
+    [
+        ("lost-write", [make_run(LOST, blame("duplicate"))], "duplicate"),
+        ("lost-write", [make_run(LOST, blame("duplicate", "retries"))], "duplicate"),
+        ("lost-write", [make_run(LOST, DUPLICATE, blame("duplicate"))], "duplicate"),
+        ("lost-write", [make_run(LOST, DUPLICATE), make_run(blame("duplicate"))], "duplicate"),
+        ("lost-write", [make_run(blame("lost-write"), blame("duplicate"))], "duplicate"),
+        (
+            "lost-write",
+            [make_run(blame("lost-write")), make_run(DUPLICATE, not_shown=PERMITS_LOSS)],
+            "duplicate",
+        ),
+        (
+            "lost-write",
+            [make_run(LOST, blame("duplicate", "acks", weighed=AblationResult({"acks": 2}, silent=False)))],
+            "duplicate",
+        ),
+        ("may duplicate", [make_run(LOST, DUPLICATE)], "lost-write"),
+        ("aborted-read", [make_run(LOST)], "lost-write"),
+        ("-", [make_run(LOST)], "lost-write"),
+    ],
+)
+def test_any_other_anomaly_fails_until_the_printed_option_is_used(expect, runs, unexpected):
+    summary = summarize_runs(runs)
+    assert compute_exit_code(summary, [expect]) == 1
+    sentence = describe_expectation(summary, [expect])
+    assert f"found but not expected: {unexpected};" in sentence
+    assert compute_exit_code(summary, shlex.split(sentence.partition("--expect")[2])) == 0
+
+
+def test_a_series_waits_for_the_expected_anomaly():
+    run = make_run(DUPLICATE, not_shown=PERMITS_LOSS)
+    assert not FailureWatch(["lost-write"]).has_failed(run)
+    assert FailureWatch([]).has_failed(run)
+    assert compute_exit_code(summarize_runs([run]), ["lost-write"], has_ended_early=True) == 3
+    assert compute_exit_code(summarize_runs([run]), ["lost-write"]) == 1
