@@ -122,6 +122,15 @@ def register_private_value(name: str, value: str, *, is_secret: bool) -> None:
         _private.update(_list_encodings(value))
 
 
+def register_variable(name: str, value: str) -> None:
+    """Mask the value of a `${NAME}` in an adapter or a driver. Messages need paths, so those stay."""
+    if is_secret_name(name) or not (value.startswith("/") and os.path.lexists(value.partition(":")[0])):
+        register_private_value(name, value, is_secret=is_secret_name(name))
+        register_secrets_found_in_text(value)
+        if value in _private:
+            register_secret_for_masking(value)
+
+
 def list_secrets_in_text(text: str) -> list[str]:
     """Return the secrets that the surrounding syntax identifies."""
     found: list[str] = []
@@ -204,10 +213,20 @@ def mask_secrets_in_config_file(text: str) -> str:
 
 def register_file_secrets(text: str) -> None:
     """Remember the secrets of a configuration file, in `name = value`, `name: value` or `name value` form."""
-    register_secrets_found_in_text(text)
-    for name, value in _CONFIG_LINE.findall(text):
-        if is_secret_name(name.rstrip("\"' \t:=>")):
-            register_secret_for_masking(value.partition("</")[0].strip().rstrip(",;").strip("\"'"))
+    for secret in _list_file_secrets(text):
+        register_secret_for_masking(secret)
+
+
+def has_file_secrets(text: str) -> bool:
+    return bool(_list_file_secrets(text) or _PEM_KEY.search(text))
+
+
+def _list_file_secrets(text: str) -> list[str]:
+    return list_secrets_in_text(text) + [
+        value.partition("</")[0].strip().rstrip(",;").strip("\"'")
+        for name, value in _CONFIG_LINE.findall(text)
+        if is_secret_name(name.rstrip("\"' \t:=>"))
+    ]
 
 
 def mask_values_with_secret_names(values: Mapping[str, str]) -> dict[str, str]:

@@ -232,6 +232,9 @@ class RealCluster(Generic[Node]):
         if list_files := getattr(self._system, "list_config_files", None):  # only adapter files have it
             for host in self.topology.servers:
                 mask_config_files(self._folder / "nodes" / host.name / "data", list_files(host.name))
+        if remove_files := getattr(self._system, "remove_private_files", None):
+            for host in self.topology.servers:
+                remove_files(host.name, self._folder / "nodes" / host.name)
 
     def stop_client_processes(self) -> None:
         self._client_processes.stop()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import os
+import re
 import shlex
 import shutil
 import sys
@@ -11,16 +11,27 @@ from pathlib import Path
 
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
+from ..files.commands import (
+    copy_file,
+    expand_variables,
+    is_file,
+    is_shell_script,
+    locate_files,
+    name_copy,
+    split_words,
+)
 
 LIBRDKAFKA = "librdkafka"
 _EXAMPLES = "examples/drivers/kafka/python"
+_COPY = re.compile(r"\{copy:(?P<folder>.*?)/\./(?P<name>.+)\}", re.DOTALL)
+"""A word of an anchored command that stands for the copy of a file."""
 
 
 def split_command(command: str) -> list[str]:
     """Split a command into words as a shell does, without expanding anything. Raises `UserError`."""
     try:
-        words = shlex.split(command)
-    except ValueError as error:
+        words = split_words(command)
+    except UserError as error:
         raise UserError(f"driver `{command}`: {error}") from None
     if not words or "\0" in command:
         raise UserError(f"driver {command!r}: expected a command, such as `node driver.js`")
@@ -30,7 +41,8 @@ def split_command(command: str) -> list[str]:
 def resolve_command(command: str) -> list[str]:
     """Return the words to execute. `librdkafka` is the bundled driver, unless a program has that name."""
     if command != LIBRDKAFKA or shutil.which(command):
-        return split_command(command)
+        words = split_command(command)
+        return [expand_variables(word, keep=is_shell_script(words, at)) for at, word in enumerate(words)]
     if find_spec("confluent_kafka") is None:
         raise UserError(f"driver `{command}` needs another Python package: pip install confluent-kafka")
     here = Path(__file__).resolve().parent
@@ -39,19 +51,29 @@ def resolve_command(command: str) -> list[str]:
     return [sys.executable, str(folder / "confluent_driver.py")]
 
 
-def is_file(path: Path) -> bool:
-    return os.path.isfile(path)  # noqa: PTH113 - Path.is_file raises for a word that is too long for a name
-
-
 def anchor_command(command: str, folder: Path) -> str:
     """Make the words that name files in `folder` absolute, so that the command works from any directory."""
     words = split_command(command)
-    installed = "/" not in words[0] and shutil.which(words[0]) is not None
-    return shlex.join(
-        # Symbolic links stay, because the interpreter of a virtual environment is one.
-        str((folder / word).absolute()) if is_file(folder / word) and (at or not installed) else word
-        for at, word in enumerate(words)
-    )
+    located = locate_files(words, folder, lambda word: f"{{copy:{folder.absolute()}/./{word}}}")
+    if "/" not in words[0] and shutil.which(words[0]) is not None:
+        located[0] = words[0]
+    return shlex.join(located)
+
+
+def list_copies(command: str) -> list[tuple[Path, str]]:
+    """Return the directory and the name of each file of which an anchored command gets a copy."""
+    found = map(_COPY.fullmatch, split_command(command))
+    return [(Path(each["folder"]), each["name"]) for each in found if each]
+
+
+def prepare_command(command: str, directory: Path) -> list[str]:
+    """Copy the files of an anchored command into `directory`, and return the words to execute."""
+    for folder, name in list_copies(command):
+        copy_file(folder, name, directory)
+    return [
+        str(directory / name_copy(found["name"])) if (found := _COPY.fullmatch(word)) else word
+        for word in resolve_command(command)
+    ]
 
 
 def check_command(command: str) -> None:
@@ -60,7 +82,7 @@ def check_command(command: str) -> None:
     if mask_secrets_in_text(command) != command:
         raise UserError(
             f"driver `{command}`: the command is stored with the run, so it must not contain a secret: "
-            "let the driver read it from an environment variable"
+            "put it into an environment variable, and write ${NAME} in its place"
         )
     if shutil.which(program) is not None:
         return

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import functools
 import secrets
+import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -15,10 +16,11 @@ from typing import Any, NoReturn, Protocol
 from ..api.capabilities import DefiniteFailure
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.settings import Scope
+from ..files.commands import is_file
 from ..nodes import stray_processes
 from ..nodes.process_tree import iter_process_tree
 from ..nodes.undo_watchdog import UndoWatchdog
-from .command import check_command, is_file, split_command
+from .command import check_command, list_copies, split_command
 from .conversation import Unsupported, Violation, to_exception
 from .process import DriverProcess, Exited
 from .protocol import CAPABILITIES, VERSION, Declaration, Event, Hello, Open, Request, Response, Return
@@ -70,6 +72,7 @@ class Pool:
         self._processes: list[DriverProcess] = []
         self._marker = secrets.token_hex(8)
         self._watchdog = UndoWatchdog()
+        self._copies: tempfile.TemporaryDirectory[str] | None = None
 
     def spawn(
         self, on_event: Callable[[Event], None], on_failure: Callable[[Violation], None]
@@ -77,7 +80,10 @@ class Pool:
         self.raise_error()
         if not self._processes:
             self._watchdog.set_undo_module(MARKER, stray_processes.__name__, MARKER, self._marker)
-        process = DriverProcess(self.command, {MARKER: self._marker}, on_event, on_failure)
+        if self._copies is None and list_copies(self.command):
+            self._copies = tempfile.TemporaryDirectory(prefix="chaos-driver-", ignore_cleanup_errors=True)
+        copies = Path(self._copies.name if self._copies else "")
+        process = DriverProcess(self.command, {MARKER: self._marker}, on_event, on_failure, copies)
         self._processes = [*(each for each in self._processes if each.alive), process]
         return process
 
@@ -149,6 +155,10 @@ class Pool:
             stray_processes.kill_marked_processes(MARKER, self._marker)
             self._watchdog.set_undo_command(MARKER)
         self._watchdog.close()
+
+        if self._copies is not None:
+            self._copies.cleanup()
+            self._copies = None
 
 
 class Session:

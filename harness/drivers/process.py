@@ -10,11 +10,12 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Mapping
+from pathlib import Path
 
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..nodes.process_tree import POLL_S, read_process_state
-from .command import resolve_command
+from .command import prepare_command
 from .conversation import Conversation, Violation
 from .protocol import Event
 
@@ -48,10 +49,12 @@ class DriverProcess:
         environment: Mapping[str, str],
         on_event: Callable[[Event], None],
         on_failure: Callable[[Violation], None],
+        copies: Path = Path(),
     ) -> None:
+        """`copies` receives the files that the command names. An embedded store runs in that directory."""
         try:
             self._process = subprocess.Popen(
-                resolve_command(command),
+                prepare_command(command, copies),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,

@@ -18,6 +18,7 @@ from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_n
 from ...api.failures import IntentionalExit
 from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system, list_names
 from ...api.settings import Scope, Setting, Value
+from ...files.commands import expand_variables
 from ...files.text import read_text
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source
 from .own_names import find_own_names
@@ -428,18 +429,23 @@ def find_adapter_file_for_replay(system: str, folder: Path) -> str:
 
 
 def fill_command_placeholders(
-    adapter: Adapter, command: str, places: Mapping[str, Any], where: str = "start"
+    adapter: Adapter,
+    command: str,
+    places: Mapping[str, Any],
+    where: str = "start",
+    *,
+    for_shell: bool = False,
 ) -> str:
-    """Fill the `{name}` placeholders in a command. Raises `UserError` for an unknown or malformed
-    placeholder.
-    """
+    """Fill in each `{name}` and `${NAME}`. Raises `UserError` for an unknown or malformed placeholder."""
+    places = {"adapter_dir": adapter.folder, **places}
     try:
-        return command.format(**places)
+        return expand_variables(command, lambda text: text.format(**places), reserved=places, keep=for_shell)
+    except UserError as error:
+        raise UserError(f"{adapter.locate(where)}: {error}") from None
     except KeyError as error:
-        name = str(error.args[0])
-        hint = "" if name.isidentifier() else "; write {{ and }} for literal braces"
+        unknown = make_unknown_name_error("placeholder", str(error.args[0]), places)
         raise UserError(
-            f"{adapter.locate(where)}: {make_unknown_name_error('placeholder', name, places)}{hint}"
+            f"{adapter.locate(where)}: {unknown}; write {{{{ and }}}} for literal braces"
         ) from None
     except (ValueError, IndexError, AttributeError, TypeError) as error:
         raise UserError(f"{adapter.locate(where)}: {error}: write {{{{ and }}}} for literal braces") from None

@@ -15,9 +15,9 @@ from ...api.errors import UserError, make_unknown_name_error
 from ...api.masking import mask_secrets_in_text, mask_values_with_secret_names
 from ...api.topology import NodeInfo
 from .adapter import Adapter
+from .commands import INIT, expand_config_files, expand_environment, expand_start_command
 from .compose import Service, read_compose_services
 from .compose_variables import MACHINE_VARIABLES, find_referenced_variables
-from .node import INIT, expand_config_files, expand_environment, expand_start_command
 from .node_info import StartingNode
 from .ports import PORT, describe_host, read_client_port
 from .services import get_host_adapter, read_services

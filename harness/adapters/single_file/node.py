@@ -6,8 +6,6 @@ from __future__ import annotations
 
 import inspect
 import os
-import shlex
-import shutil
 import sys
 import time
 from collections.abc import Mapping, Sequence
@@ -19,18 +17,18 @@ from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...api.registry import is_toml_system, load
 from ...api.wire_protocol import Monitor, WireProtocol
+from ...drivers.command import list_copies
 from ...files.first_error import WRAPPER_FAILED
 from ...nodes.external import run_external_node
 from ...nodes.server_user import wrap_server_command
-from .adapter import Adapter, fill_command_placeholders, load_adapter, to_adapter_error
+from .adapter import Adapter, load_adapter, to_adapter_error
+from .commands import INIT, expand_config_files, expand_environment, expand_start_command, prepare_command
+from .copies import give_copy
 from .data_directory import begin_initialization, initialize, write_config_files
 from .node_info import Node, StartingNode
-from .ports import CLIENT_PORT, read_fixed_ports
 from .services import get_host_adapter
 from .threads import DedicatedThread
 
-INIT = "init_command"
-READY_COMMAND = "ready_command"
 LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
 """The values of `role(node)` that identify a leader."""
 
@@ -81,14 +79,19 @@ class AdapterNode:
         adapter = self._adapter
         is_new = adapter.get(INIT) is not None and begin_initialization(self._file)
         write_config_files(Path(self.starting.data), expand_config_files(adapter, self.starting))
-        command = build_start_command(adapter, self.starting)
+        start = expand_start_command(adapter, self.starting)
         # This process is the node's supervisor, whose environment both commands inherit.
         os.environ.update(expand_environment(adapter, self.starting))
         if is_new:
-            initialize(self._file, self._drop_root(build_start_command(adapter, self.starting, INIT)))
-        return self._drop_root(command)
+            initialize(self._file, self._prepare_command(INIT))
+        if is_toml_system(adapter.path) and adapter.get("embedded"):
+            # The relay would copy these too, but not durably.
+            for folder, name in list_copies(adapter.get("driver")):
+                give_copy(self._file, folder, name, Path(self._file.data))
+        return self._prepare_command("start", start)
 
-    def _drop_root(self, command: list[str]) -> list[str]:
+    def _prepare_command(self, key: str, words: Sequence[str] | None = None) -> list[str]:
+        command = prepare_command(self._adapter, self.starting, self._file, key, words)
         is_asked = self._adapter.get("unprivileged") is True and "setpriv" not in command
         return wrap_server_command(self._file, command) if is_asked else command
 
@@ -132,94 +135,6 @@ def build_start_function_argument(adapter: Adapter, file: NodeFile) -> StartingN
         services={name: Node(name, *address) for name, address in file.services.items()},
         run_id=file.run_id,
     )
-
-
-def build_start_command(adapter: Adapter, node: StartingNode, key: str = "start") -> list[str]:
-    """Return a node's command line. Raises `UserError` if the executable is missing or the command does
-    not use the node's port.
-    """
-    words = expand_start_command(adapter, node, key)
-    files = expand_config_files(adapter, node)
-    words = [own if (own := f"{node.data}/{word}") in files else word for word in words]
-    # Resolve files next to the adapter, independently of the working directory.
-    # Unlike `Path.is_file`, `isfile` accepts a word that is too long for a file name, such as a script.
-    words = [str(path) if os.path.isfile(path := adapter.folder / word) else word for word in words]  # noqa: PTH113
-    if shutil.which(words[0]) is None and Path(words[0]).is_file():
-        name = Path(words[0]).name
-        raise UserError(
-            f"{adapter.locate(key)}: {name} is not executable: run `chmod +x {shlex.quote(words[0])}`, "
-            f"or name its interpreter, as in python3 {name}"
-        )
-    if shutil.which(words[0]) is None:
-        raise UserError(
-            f"{adapter.locate(key)}: executable '{words[0]}' was not found on the PATH or next to the "
-            "adapter file: install it, or give its path"
-        )
-    told = [*words, *expand_environment(adapter, node).values(), *files.values()]
-    # A function or an `init_command` may write the address to a file.
-    is_hidden = callable(adapter.get(key)) or adapter.get(INIT) is not None
-    needs_port = key == "start" and CLIENT_PORT not in read_fixed_ports(adapter)
-    if needs_port and not is_hidden and not any(str(node.port) in word for word in told):
-        raise UserError(
-            f"{adapter.locate(key)}: the command does not tell the node where to listen: "
-            "put {address}, or {port}, into the command line"
-        )
-    return words
-
-
-def expand_start_command(adapter: Adapter, node: StartingNode, key: str = "start") -> list[str]:
-    """Return the adapter's command `key` as a list of arguments, with its placeholders filled in."""
-    start = adapter.get(key)
-    if callable(start):
-        try:
-            start = start(node)
-        except UserError:
-            raise
-        except Exception as error:
-            raise to_adapter_error(error, adapter.path, key) from error
-    elif isinstance(start, Sequence) and not isinstance(start, str):
-        return [
-            fill_command_placeholders(adapter, str(word), node.placeholder_values(), key) for word in start
-        ]
-    if isinstance(start, str) and (start.strip() or adapter.uses_containers):
-        try:
-            return [
-                fill_command_placeholders(adapter, word, node.placeholder_values(), key)
-                for word in shlex.split(start)
-            ]
-        except ValueError as error:
-            raise UserError(f"{adapter.locate(key)}: {error}: {start}") from None
-    if isinstance(start, Sequence) and not isinstance(start, str) and start:
-        return [str(word) for word in start]
-    raise UserError(f"{adapter.locate(key)}: expected a command line, got {start!r}")
-
-
-def expand_environment(adapter: Adapter, node: StartingNode) -> dict[str, str]:
-    """Return the adapter's `environment` with its placeholders filled in."""
-    given = adapter.get("environment")
-    return {
-        str(name): fill_command_placeholders(adapter, str(value), node.placeholder_values(), "environment")
-        for name, value in (given.items() if isinstance(given, Mapping) else ())
-    }
-
-
-def expand_config_files(adapter: Adapter, node: StartingNode) -> dict[str, str]:
-    """Return the text of the adapter's `config_files` by absolute path. Raises `UserError`."""
-    given = adapter.get("config_files", {})
-    where = adapter.locate("config_files")
-    if not isinstance(given, Mapping) or not all(isinstance(text, str) for text in given.values()):
-        raise UserError(f"{where}: expected a table of file names and their text")
-    files = {}
-    for name, text in given.items():
-        path = Path(name)
-        if not path.name or ".." in path.parts or (path.is_absolute() and not adapter.uses_containers):
-            raise UserError(f"{where}: expected the name of a file in the data directory, got {name!r}")
-        if any(path in Path(other).parents for other in given):
-            raise UserError(f"{where}: {name!r} cannot be both a file and a directory")
-        files[str(node.data / path)] = fill_command_placeholders(
-            adapter, text, node.placeholder_values(), f"config_files: {name}"
-        )
-    return files
 
 
 def _format_member_addresses(file: NodeFile, peers: Mapping[str, tuple[str, int]]) -> dict[str, str]:

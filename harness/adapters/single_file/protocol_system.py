@@ -28,8 +28,8 @@ from ..external_system import require_modules
 from . import containers
 from .adapter import PREREQUISITES
 from .client import list_client_facing_nodes
+from .commands import INIT
 from .misspellings import list_misspellings
-from .node import INIT
 from .system import SingleFileSystem
 from .view import ProtocolView
 

@@ -17,6 +17,7 @@ from ...api.errors import UserError, find_user_line_in_traceback
 from ...api.events import Leads
 from ...api.formatting import EMPTY_LOG
 from ...api.history.history import History
+from ...api.masking import REFERENCE
 from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...api.results import Anomaly
@@ -34,6 +35,8 @@ from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
 from .client import create_client, list_client_facing_nodes
 from .cluster_formation import form_cluster
+from .commands import READY_COMMAND, expand_environment, prepare_command
+from .copies import remove_copies
 from .diagnostics import (
     iter_adapter_bug_hints,
     iter_suggestions_for_next_run,
@@ -42,15 +45,7 @@ from .diagnostics import (
 )
 from .membership import change_membership, list_supported_changes
 from .misspellings import list_misspellings
-from .node import (
-    READY_COMMAND,
-    AdapterNode,
-    RoleReported,
-    build_start_command,
-    build_start_function_argument,
-    expand_environment,
-    expand_start_command,
-)
+from .node import AdapterNode, RoleReported, build_start_function_argument
 from .node_observations import ClientObservations
 from .ports import PORT, describe_host, read_extra_ports
 from .services import get_host_adapter, read_services
@@ -155,12 +150,19 @@ class SingleFileSystem(ExternalSystem):
         if service.get(READY_COMMAND) is None:
             return None
         node = build_start_function_argument(service, file)
-        build = expand_start_command if service.uses_containers else build_start_command
-        return build(service, node, READY_COMMAND), expand_environment(service, node)
+        return prepare_command(service, node, file, READY_COMMAND), expand_environment(service, node)
 
     def list_config_files(self, host: str) -> list[str]:
         """Return the names of the files that are written before each start of a node or a service."""
         return list(get_host_adapter(self.adapter, host).get("config_files", {}))
+
+    def remove_private_files(self, host: str, home: Path) -> None:
+        """Delete a stopped node's copies of the user's files, and its files with the value of a variable."""
+        remove_copies(home)
+        for name, text in get_host_adapter(self.adapter, host).get("config_files", {}).items():
+            path = home / "data" / name
+            if REFERENCE.search(text) and path.parent.resolve().is_relative_to(home.resolve()):
+                path.unlink(missing_ok=True)
 
     @property
     def images(self) -> Sequence[Image]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from functools import partial
 from itertools import pairwise
@@ -20,7 +21,7 @@ from ...api.masking import (
 )
 from ...api.registry import list_names
 from ...drivers import embedded
-from ...drivers.command import anchor_command
+from ...drivers.command import anchor_command, split_command
 from ...files.toml_text import parse_toml
 from .masked_copy import MASKED_NOTE
 from .node_info import StartingNode
@@ -74,7 +75,7 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
             raise make_unknown_name_error("protocol", description.protocol, protocols)
         if description.protocol and description.embedded:
             raise UserError("an embedded store has no protocol: remove `embedded` or `protocol`")
-        command = "" if description.driver is None else anchor_command(description.driver, folder)
+        command = "" if description.driver is None else _anchor_driver(description.driver, folder)
     except (msgspec.ValidationError, UserError) as error:
         raise UserError(f"{path}: {error}") from None
     has_server = bool(description.start or description.image or description.compose)
@@ -104,6 +105,11 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
         variables["start"] = partial(_build_relay_command, command)
     vars(module).update({name: value for name, value in variables.items() if value is not None})
     return module
+
+
+def _anchor_driver(command: str, folder: Path) -> str:
+    words = [word.replace("{adapter_dir}", str(folder)) for word in split_command(command)]
+    return anchor_command(shlex.join(words), folder)
 
 
 def _reject_unquoted_names(given: dict[str, Any]) -> None:

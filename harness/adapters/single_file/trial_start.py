@@ -9,8 +9,8 @@ from typing import Any
 
 from ...api.topology import NodeInfo, Topology
 from .adapter import Adapter
+from .commands import INIT, READY_COMMAND, build_start_command
 from .containers import configure_container
-from .node import INIT, READY_COMMAND, build_start_command
 from .node_info import Node, StartingNode
 from .ports import PORT
 from .services import get_host_adapter

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.adapters.single_file.adapter import check_backend_supports_adapter, load_adapter
-from chaos_harness.harness.adapters.single_file.node import build_start_command
+from chaos_harness.harness.adapters.single_file.commands import build_start_command
 from chaos_harness.harness.adapters.single_file.node_info import StartingNode
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.errors import UserError

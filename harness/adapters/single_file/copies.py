@@ -1,0 +1,40 @@
+"""The copies that a node gets of the user's files. They may hold secrets, so a stored run omits them."""
+
+from __future__ import annotations
+
+import contextlib
+import filecmp
+import json
+from pathlib import Path
+
+from ...api.masking import has_file_secrets
+from ...api.node_process import NodeFile
+from ...files.commands import MAX_CONFIG_BYTES, copy_file, list_copied_files, name_copy
+
+COPIES = "copies"
+"""The directory, beside a node's data directory, for the copies that do not belong into that."""
+INDEX = "copies.jsonl"
+
+
+def give_copy(file: NodeFile, folder: Path, word: str, directory: Path) -> None:
+    """Copy a file from `folder` to one of the node's directories, and note its origin."""
+    with Path(file.events).with_name(INDEX).open("a") as index:
+        for name in list_copied_files(folder, word):
+            copy = Path("data" if directory == Path(file.data) else COPIES, name_copy(name))
+            index.write(json.dumps([str(folder / name), str(copy)]) + "\n")
+    copy_file(folder, word, directory)
+
+
+def remove_copies(home: Path) -> None:
+    """Delete the copies of a stopped node, except those that it has changed and that have no secret."""
+    index = home / INDEX
+    for line in index.read_text().splitlines() if index.is_file() else ():
+        with contextlib.suppress(OSError, ValueError):
+            original, name = map(Path, json.loads(line))
+            copy = home / name
+            is_small = original.stat().st_size <= MAX_CONFIG_BYTES
+            has_secret = is_small and has_file_secrets(original.read_text(errors="replace"))
+            is_ours = copy.parent.resolve().is_relative_to(home.resolve())
+            if is_ours and (has_secret or filecmp.cmp(original, copy, shallow=False)):
+                copy.unlink()
+    index.unlink(missing_ok=True)

@@ -1,0 +1,122 @@
+"""The commands of adapters, services and drivers, which never change the files beside an adapter."""
+
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+
+from chaos_harness import UserError
+from chaos_harness.harness.adapters.single_file.adapter import load_adapter
+from chaos_harness.harness.adapters.single_file.commands import prepare_command
+from chaos_harness.harness.adapters.single_file.copies import remove_copies
+from chaos_harness.harness.adapters.single_file.node_info import StartingNode
+from chaos_harness.harness.drivers import command as drivers
+from chaos_harness.harness.files.commands import split_words
+
+FILES = {
+    "a.conf": "include b.conf\n",
+    "b.conf": "b\n",
+    "a.sh": 'echo new >> "$1"\n',
+    "b.sh": "b\n",
+    "db": "mine\n",
+}
+
+
+@pytest.fixture
+def project(tmp_path):
+    """A directory of the user's files, which must be unchanged after the test."""
+    folder = tmp_path / "my project"
+    folder.mkdir()
+    for name, text in FILES.items():
+        (folder / name).write_text(text)
+    yield folder
+    assert {each.name: each.read_text() for each in folder.iterdir() if each.suffix != ".toml"} == FILES
+
+
+@pytest.fixture
+def run(project, tmp_path):
+    data = tmp_path / "n1" / "data"
+    data.mkdir(parents=True)
+    node = StartingNode(name="n1", host="h", port=1, id=1, data=str(data), advertised="h:1", members={})
+    file = SimpleNamespace(data=str(data), events=str(data.with_name("events")))
+
+    def run(init, start):
+        (project / "a.toml").write_text(f'protocol = "redis"\ninit_command = "{init}"\nstart = "{start}"')
+        for key in ("init_command", "start"):
+            words = prepare_command(load_adapter(project / "a.toml"), node, file, key)
+            output = subprocess.check_output(words, cwd=data, text=True)
+        return output
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("init", "start", "output"),
+    [
+        ("cp b.conf a.conf", "cat a.conf", "b\n"),
+        ("cp b.conf a.conf", "cat {data}/a.conf", "b\n"),
+        ("cp b.conf {data}/b.conf", "cat b.conf", "b\n"),
+        ("cp b.conf .", "ls", "b.conf\n"),
+        ("cp b.sh a.sh", "cat {data}/a.sh", "b\n"),
+        ("rm db a.sh", "ls", ""),
+        ("sh a.sh b.sh", "cat {data}/b.sh", "b\nnew\n"),
+        ("sh a.sh db", "cat {data}/db", "mine\nnew\n"),
+        ("true db {data}", "ls", ""),
+        ("true a.conf", "ls", "a.conf\nb.conf\n"),
+        ("true", "sh a.sh db", ""),
+        ("true", "sh a.sh '../my project/db'", ""),
+    ],
+)
+def test_command_works_on_copies(run, init, start, output):
+    assert run(init, start) == output
+
+
+def test_code_and_explicit_paths_stay_in_place(run, project):
+    assert run("true", "echo a.sh {adapter_dir}/db") == f"{project}/a.sh {project}/db\n"
+
+
+def test_run_keeps_only_the_copies_that_changed(run, tmp_path):
+    run("true b.sh {data}", "sh a.sh db a.conf")
+    remove_copies(tmp_path / "n1")
+    assert [each.name for each in (tmp_path / "n1").rglob("*") if each.is_file()] == ["db"]
+
+
+def test_driver_works_on_copies(project, tmp_path):
+    command = drivers.anchor_command("sh a.sh db", project)
+    assert drivers.anchor_command(command, project) == command
+    for _ in range(2):
+        subprocess.run(drivers.prepare_command(command, tmp_path), check=True)
+    assert (tmp_path / "db").read_text() == "mine\nnew\nnew\n"
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["a > b", "a >b.log", "a 2>&1", "a && b", "a; b", "a | b", "a &", "a $(b)", "cd a", "exec a", "TZ=UTC a"],
+)
+def test_shell_syntax_is_rejected_with_a_command_that_works(command):
+    with pytest.raises(UserError, match="sh -c") as caught:
+        split_words(command)
+    assert split_words(str(caught.value).partition("write ")[2].partition(", or")[0]) == ["sh", "-c", command]
+
+
+@pytest.mark.parametrize(
+    "word", ["'>'", "http://a?b=1&c=2", "a=1;b=2;", ">secret", "~*", "&*", "$SYS", "'$PATH'"]
+)
+def test_argument_that_resembles_shell_syntax_is_kept(word):
+    assert split_words(f"a {word}") == ["a", word.strip("'")]
+
+
+@pytest.mark.parametrize("start", ["echo ${ODD_VALUE}", "sh -c 'echo ${ODD_VALUE}'"])
+def test_value_of_a_variable_stays_text(run, monkeypatch, start):
+    monkeypatch.setenv("ODD_VALUE", "{port}'; false")
+    assert run("true", start) == "{port}'; false\n"
+
+
+def test_released_uses_of_the_dollar_sign_keep_their_meaning(run):
+    assert run("true", "echo ${port} ${{HOME}}") == "$1 ${HOME}\n"
+
+
+@pytest.mark.parametrize(("word", "error"), [("${NOT_SET}", "NOT_SET is not set"), ("$PATH", "{PATH}")])
+def test_variable_that_would_not_expand(run, word, error):
+    with pytest.raises(UserError, match=error):
+        run("true", f"echo {word}")
