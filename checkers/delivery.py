@@ -27,6 +27,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
+from ..harness.histories.lag import find_max_lag
 from .forgotten_offsets import find_forgotten_groups, find_offset_regressions
 from .log.observations import Observations, Partition, collect_observations
 from .log.operations import OPERATIONS
@@ -82,6 +83,7 @@ class DeliveryChecker(Checker):
         found: list[Violation] = []
         doubts: list[str] = []
         out_of: dict[tuple[str, str], tuple[int, str]] = {}
+        missed: list[int] = []
         for processor in processors:
             missing, doubt = _find_lost_records(seen, processor, retention)
             found += (
@@ -89,6 +91,7 @@ class DeliveryChecker(Checker):
                 + _find_records_processed_twice(seen, processor)
                 + _find_database_rows_never_sent(seen, processor)
             )
+            missed.append(len(missing))
             doubts += [] if doubt is None else [doubt]
             for name in ("consume-lost", "consume-duplicate"):
                 out_of[name, processor.name] = len(processor.given) + len(missing), "records"
@@ -107,7 +110,11 @@ class DeliveryChecker(Checker):
             context,
             found,
             doubt=doubts[0] if doubts else None,
-            measures=_compute_delivery_metrics(history.operations, processors),
+            measures={
+                **_compute_delivery_metrics(history.operations, processors),
+                "most_missed": None if doubts else max(missed, default=None),
+                "kept": _count_kept_records(seen),
+            },
             out_of=out_of,
         )
 
@@ -316,35 +323,15 @@ def _compute_delivery_metrics(operations: Iterable[Operation], processors: list[
     return {
         "processed": {p.name: sum(map(len, p.given.values())) for p in processors},
         "repeated": {p.name: sum(len(takes) - 1 for takes in p.given.values()) for p in processors},
-        "most_lag": _max_lag_by_group(every),
+        "most_lag": find_max_lag(every),
         "send_p95_ms": _latency_by_half(every),
     }
 
 
-def _max_lag_by_group(operations: list[Operation]) -> dict[str, int]:
-    """Return each group's maximum lag: the number of acknowledged records that it had not yet received at
-    a poll.
-    """
-    ends: dict[str, int] = {}
-    stood: dict[tuple[str, str], int] = {}
-    most: dict[str, int] = {}
-    events = sorted(
-        (o for o in operations if o.outcome == "ok"), key=lambda o: o.completion.index if o.completion else 0
-    )
-    for operation in events:
-        assert operation.completion is not None
-        extra = operation.completion.extra
-        value = operation.completion.value
-        if operation.f == "send" and extra.get("offset") is not None:
-            name = str(operation.invoke.key)
-            ends[name] = max(ends.get(name, 0), int(extra["offset"]) + 1)
-        elif operation.f == "poll" and extra.get("group") is not None:
-            group = str(extra["group"])
-            for name, offset, _ in value or ():
-                stood[group, str(name)] = max(stood.get((group, str(name)), 0), int(offset) + 1)
-            lag = sum(max(0, end - stood.get((group, name), 0)) for name, end in ends.items())
-            most[f"group {group}"] = max(most.get(f"group {group}", 0), lag)
-    return dict(sorted(most.items()))
+def _count_kept_records(seen: Observations) -> int | None:
+    """Return the records in the log at the end, or None unless every partition was read back."""
+    kept = [len(each.final.values) for each in seen.partitions.values() if each.final is not None]
+    return sum(kept) if kept and len(kept) == len(seen.partitions) else None
 
 
 def _latency_by_half(operations: list[Operation]) -> dict[str, float | None]:

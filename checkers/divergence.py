@@ -52,8 +52,14 @@ class DivergenceChecker(Checker):
             else f"no replica was queried in {format_count(len(history.operations), 'operation')}, "
             "so the replicas could not be compared"
         )
+        divergent = sum(each.name == "divergence" for each in found)
         return result_from_violations(
-            "divergence", history, context, found, doubt=doubt, measures={"keys": len(last)}
+            "divergence",
+            history,
+            context,
+            found,
+            doubt=doubt,
+            measures={"keys": len(last), "divergent": divergent if last else None},
         )
 
 

@@ -80,7 +80,12 @@ class SiblingsChecker(Checker):
                 "some writes could not be verified: "
                 f"there is no final get after {len(late)} acknowledged puts (the first is to {place})"
             )
-        measures = {"acknowledged": len(acknowledged), "final_gets": len(finals), "most_siblings": most}
+        measures = {
+            "acknowledged": len(acknowledged),
+            "final_gets": len(finals),
+            "most_siblings": most,
+            "lost": None if doubt else sum(each.name == "sibling-lost" for each in found),
+        }
         return result_from_violations(
             "siblings",
             history,

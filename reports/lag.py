@@ -1,24 +1,18 @@
-"""The consumer lag chart, with one line per consumer group.
-
-Lag is the number of acknowledged records not yet delivered to the group, summed over all partitions. It
-compares the offsets of sends with the highest offset per partition in `poll` (with a `group`), `consume`,
-`transfer` and `sink`.
-"""
+"""The consumer lag chart, with one line per consumer group."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import msgspec
 
 from ..harness.api.history.ops import Operation
+from ..harness.histories.lag import trace_lag
 from .faults import FaultBand
 
 POINTS = 400
 WIDTH, HEIGHT = 1000, 120
 MAX_LINES = 6
-NAMES = {"consume": "the group", "transfer": "the pipelines", "sink": "the sink"}
 
 
 class Line(msgspec.Struct, frozen=True):
@@ -47,7 +41,7 @@ class Lag(msgspec.Struct, frozen=True):
 
 def build_lag_chart(operations: Sequence[Operation], bands: Sequence[FaultBand], end_us: int) -> Lag | None:
     """Lay out the consumer lag chart, or return None if no sent record was consumed."""
-    series = _compute_consumer_lag_over_time(operations)
+    series = trace_lag(operations)
     if not series or end_us <= 0:
         return None
     top = max(1, max(value for of in series.values() for _, value in of))
@@ -66,60 +60,6 @@ def build_lag_chart(operations: Sequence[Operation], bands: Sequence[FaultBand],
         top=top,
         seconds=end_us / 1_000_000,
     )
-
-
-def _compute_consumer_lag_over_time(operations: Sequence[Operation]) -> dict[str, list[tuple[int, int]]]:
-    """Return each consumer's lag over time, as (time in microseconds, lag) pairs with one pair per
-    operation that changed the lag.
-    """
-    ends: dict[str, int] = {}
-    stands: dict[str, dict[str, int]] = {}
-    found: dict[str, list[tuple[int, int]]] = {}
-    done = [o for o in operations if o.completion is not None]
-    for operation in sorted(done, key=lambda o: o.completion.index if o.completion else 0):
-        assert operation.completion is not None
-        sent = list(_iter_end_offsets(operation))
-        for partition, end in sent:
-            ends[partition] = max(ends.get(partition, 0), end)
-        who = _get_consumer_name(operation)
-        if who is not None:
-            mine = stands.setdefault(who, {})
-            for partition, offset in _iter_delivered_offsets(operation):
-                mine[partition] = max(mine.get(partition, 0), offset + 1)
-        for name in stands if sent else [who] if who is not None else []:
-            behind = sum(max(0, end - stands[name].get(p, 0)) for p, end in ends.items())
-            found.setdefault(name, []).append((operation.completion.time // 1_000, behind))
-    return {name: of for name, of in found.items() if stands[name] and ends}
-
-
-def _iter_end_offsets(operation: Operation) -> Iterator[tuple[str, int]]:
-    assert operation.completion is not None
-    if operation.f != "send" or operation.outcome != "ok":
-        return
-    extra = operation.completion.extra
-    offsets = extra.get("offsets") or [extra.get("offset")]
-    for offset in offsets:
-        if isinstance(offset, int):
-            yield str(operation.invoke.key), offset + 1
-
-
-def _get_consumer_name(operation: Operation) -> str | None:
-    assert operation.completion is not None
-    group = operation.completion.extra.get("group")
-    if operation.f == "poll":
-        return None if group is None else f"group {group}"
-    return NAMES.get(operation.f)
-
-
-def _iter_delivered_offsets(operation: Operation) -> Iterator[tuple[str, int]]:
-    assert operation.completion is not None
-    value: Any = operation.completion.value
-    if operation.f == "transfer":
-        committed = operation.completion.extra.get("outcome") == "committed"
-        value = value.get("inputs") if committed and isinstance(value, dict) else None
-    for row in value if isinstance(value, list) else ():
-        if isinstance(row, list) and len(row) >= 2 and isinstance(row[1], int):
-            yield str(row[0]), row[1]
 
 
 def _format_lag_series_as_svg_points(series: Sequence[tuple[int, int]], end_us: int, top: int) -> str:

@@ -6,8 +6,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
+from statistics import median_low
 from typing import Any
 
+from ...harness.api.history.ops import Process
 from .turns import EffectStore, Turn
 from .unowned_time import longest_unowned_periods, measure_unowned
 
@@ -27,10 +29,26 @@ def compute_group_metrics(turns: Sequence[Turn], store: EffectStore) -> dict[str
         "idle_turns": sum(
             turn.operation.outcome == "ok" and turn.generation >= 0 and not turn.assigned for turn in turns
         ),
+        "idle_members": count_idle_members(turns),
         "without_a_reader": measure_delivery_gaps(turns),
         "without_an_owner": measure_unowned(turns),
         "pauses_without_an_owner": longest_unowned_periods(turns),
     }
+
+
+def count_idle_members(turns: Sequence[Turn]) -> int | None:
+    """Return the median number of members without a partition, or None if no member joined the group."""
+    idle: set[Process] = set()
+    counts: list[int] = []
+    for turn in sorted(turns, key=lambda turn: turn.operation.end or turn.operation.start):
+        if turn.operation.invoke.extra.get("plan") == "drain":
+            continue
+        idle.discard(turn.process)
+        if turn.operation.outcome == "ok" and turn.lives and turn.generation >= 0:
+            if not turn.assigned:
+                idle.add(turn.process)
+            counts.append(len(idle))
+    return median_low(counts) if counts else None
 
 
 def measure_delivery_gaps(turns: Sequence[Turn]) -> dict[str, dict[str, float]]:

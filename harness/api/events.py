@@ -20,7 +20,7 @@ their kind and fields.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from types import ModuleType
 from typing import Any, ClassVar, Literal
 
@@ -196,6 +196,19 @@ class ReplicasSynchronized(msgspec.Struct, frozen=True):
     """
 
     peer: str
+    copied: int = 0
+    """The number of values that they exchanged."""
+
+
+class ReadRepaired(msgspec.Struct, frozen=True):
+    """The meaning of a node event in which a read writes its result to replicas that may lack it."""
+
+
+class MembersAgreed(msgspec.Struct, frozen=True):
+    """The meaning of a node event in which `members` share the keys from `epoch` on, and none is moving."""
+
+    members: Sequence[str]
+    epoch: int
 
 
 Meaning = (
@@ -216,6 +229,8 @@ Meaning = (
     | GenerationStarted
     | MissedWriteSent
     | VoteCast
+    | ReadRepaired
+    | MembersAgreed
 )
 
 
@@ -379,17 +394,27 @@ def describe_events(
     If that system is not installed, only the common events are recognized. Per-request events are included
     only for the subjects in `details`.
     """
-    try:
-        declared: Sequence[type[Event]] = get_event_classes_of_system(system)
-    except UserError:
-        declared = ()
-    kinds = index_event_classes_by_kind((*COMMON_EVENTS, *declared))
+    kinds = _load_event_classes(system)
     about = {kind: each.about for kind, each in kinds.items() if each.per_request}
     return [
         _attach_description(event, decode_event(event, kinds))
         for event in events
         if event.kind not in about or (details and event.fields.get(about[event.kind]) in details)
     ]
+
+
+def decode_events(system: str, events: Iterable[NodeEvent]) -> Iterator[tuple[NodeEvent, Event]]:
+    """Yield each event that the system with this registered name declares, with its typed form."""
+    kinds = _load_event_classes(system)
+    return ((event, each) for event in events if (each := decode_event(event, kinds)) is not None)
+
+
+def _load_event_classes(system: str) -> dict[str, type[Event]]:
+    try:
+        declared: Sequence[type[Event]] = get_event_classes_of_system(system)
+    except UserError:
+        declared = ()
+    return index_event_classes_by_kind((*COMMON_EVENTS, *declared))
 
 
 def get_event_kind(declared: type[Event]) -> str:

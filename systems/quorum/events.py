@@ -11,7 +11,9 @@ from ...harness.api.events import (
     IncrementApplied,
     IncrementForwarded,
     Meaning,
+    MembersAgreed,
     MissedWriteSent,
+    ReadRepaired,
     ReplicasSynchronized,
     RequestServed,
     Restored,
@@ -73,11 +75,17 @@ class ReadRepair(Event, tag="read-repair"):
     key: str
     blocking: bool
 
+    def get_meaning(self, node: str) -> Meaning:
+        return ReadRepaired()
+
 
 class WriteBack(Event, tag="write-back"):
     words = "{node} writes the value of {key} back to a write quorum before returning it"
     key: str
     blocking: bool
+
+    def get_meaning(self, node: str) -> Meaning:
+        return ReadRepaired()
 
 
 class SloppyWrite(Event, tag="sloppy-write"):
@@ -307,7 +315,7 @@ class MerkleRepair(Event, tag="merkle-repair"):
     took_ms: float = -1
 
     def get_meaning(self, node: str) -> Meaning:
-        return ReplicasSynchronized(self.peer)
+        return ReplicasSynchronized(self.peer, self.cells)
 
 
 class MerkleAgreed(Event, tag="merkle-agreed"):
@@ -354,6 +362,10 @@ class RingChanged(Event, tag="ring-changed"):
     def describe(self, node: str) -> str:
         change = f" ({self.change} of {self.subject})" if self.change else ""
         return f"{node} adopts ring epoch {self.epoch}, {self.stage}{change}: {' '.join(self.members)}"
+
+    def get_meaning(self, node: str) -> Meaning | None:
+        is_agreed = self.stage == "stable" and self.members
+        return MembersAgreed(tuple(self.members), self.epoch) if is_agreed else None
 
 
 class ReplicasPlaced(Event, tag="replicas-placed"):

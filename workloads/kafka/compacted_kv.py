@@ -21,12 +21,15 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, Producer, TopicPartition
+from ...harness.api.checker import CheckContext
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat
 from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
+from ...harness.api.impact import Measure
+from ...harness.api.results import Result
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
 from ..keys import Keys
@@ -161,6 +164,20 @@ class CompactedKv(Workload):
     def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
         writers = _count_writer_clients(concurrency)
         return {"producer": range(writers), "consumer": range(writers, concurrency)}
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        done = [op for op in history.ops if op.type == "ok"]
+        views = [op for op in done if op.f == "view" and op.extra["reached"] and not op.extra.get("hidden")]
+        kept = removed = None
+        if view := next((op for op in reversed(views) if "records" in op.extra), None):
+            kept = view.extra["records"]
+            # This is a lower bound, because a put with an unknown outcome may be among those that were kept.
+            removed = max(0, sum(op.f == "put" for op in done) - kept)
+        return [
+            Measure("records kept", kept),
+            Measure("records removed", removed),
+            Measure("keys kept", keys),
+        ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

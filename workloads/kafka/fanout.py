@@ -6,15 +6,21 @@ must not affect each other: after recovery every group reads to the end and must
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Log
+from ...harness.api.checker import CheckContext
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
+from ...harness.api.results import Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Test
+from ..metrics import get_metrics
+from .measures import measure_delivery
 from .operations.draining import PollToTheEnd, WriteUntilSuccess
 from .operations.final_read import ReadBack, Reader
 from .operations.group_poll import SoleConsumers, SoleGroupConsumer
@@ -64,6 +70,9 @@ class Fanout(SoleConsumers, ReadsLogBack):
     def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
         senders = max(0, _count_producer_clients(concurrency, config))
         return {"producer": range(senders), "consumer": range(senders, concurrency)}
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        return measure_delivery(history, get_metrics(results, "delivery"))
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

@@ -22,16 +22,21 @@ acknowledged sends.
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, Producer, Record, TopicPartition
+from ...harness.api.checker import CheckContext
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Pause, Phases, Rate, Stateless, Wait
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.results import Blame
+from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
+from ..metrics import get_metrics, measure_share
+from .measures import measure_skew
 from .operations.draining import PollToTheEnd, WriteUntilSuccess
 from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
@@ -113,6 +118,20 @@ class HotKey(OneTopic, ReadsLogBack):
             "producer": [slot for slot in range(concurrency) if slot not in consumers],
             "consumer": consumers,
         }
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        metrics = get_metrics(results, "skew")
+        judged = metrics.get("records_judged_for_order")
+        has_offsets = any(op.f == "send" and op.extra.get("offset") is not None for op in history.ops)
+        return [
+            measure_skew(history, len(self.get_partitions(context.config))),
+            Measure(
+                "maximum partition lag",
+                metrics.get("most_lag") if judged and has_offsets else None,
+                "records",
+            ),
+            measure_share("records reordered", metrics.get("out_of_order"), judged),
+        ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config

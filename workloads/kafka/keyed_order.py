@@ -16,17 +16,22 @@ those in its new one.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import Log, TopicPartition
+from ...harness.api.checker import CheckContext
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.results import Blame
+from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test
+from ..metrics import get_metrics, measure_share
+from .measures import measure_skew
 from .operations.add_partitions import SENDS_BEFORE_GROWTH, PartitionAdder
 from .operations.draining import PollToTheEnd, WriteUntilSuccess
 from .operations.final_read import ReadBack, Reader
@@ -112,6 +117,13 @@ class KeyedOrder(OneTopic, ReadsLogBack):
             "producer": [slot for slot in range(concurrency) if slot not in consumers],
             "consumer": consumers,
         }
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        metrics = get_metrics(results, "keyed-order")
+        return [
+            measure_share("records reordered", metrics.get("out_of_order"), metrics.get("records_judged")),
+            measure_skew(history, len(self.get_partitions(context.config))),
+        ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)

@@ -22,21 +22,25 @@ After recovery the pipelines drain the topic, the rows are read, and the topic i
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, cast
 
 import msgspec
 
 from ...harness.api.capabilities import Consumer, Log, Record, TopicPartition
+from ...harness.api.checker import CheckContext
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait, get_shrunk_ms
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.results import Blame
+from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .eos.ownership import Drain, Hazards, Ownership, Transfers
+from .measures import measure_lag
 from .operations.draining import WriteUntilSuccess
 from .operations.final_read import ReadBack, Reader
 from .operations.log_client import LogClient
@@ -150,6 +154,16 @@ class Sink(ReadsLogBack):
     def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
         feeders = _get_producer_workers(concurrency)
         return {"producer": feeders, "consumer": range(feeders.stop, concurrency)}
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        tables = [op.value for op in history.ops if op.f == "rows" and op.type == "ok"]
+        batches = [op for op in history.ops if op.f == "sink" and op.type != "invoke"]
+        duplicates = len(tables[-1]) - len({tuple(row) for row in tables[-1]}) if tables else None
+        return [
+            Measure("duplicate rows", duplicates),
+            Measure("rejected batches", sum("fenced" in op.extra for op in batches) if batches else None),
+            measure_lag(history),
+        ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
@@ -303,7 +317,9 @@ class _Pipeline:
         ]
         written += records
         if not await self._database.write(rows, named if self._mode == "offsets" else None):
-            return fail("somebody else has moved on: fenced by the offsets in the database", retire=True)
+            return fail(
+                "somebody else has moved on: fenced by the offsets in the database", retire=True, fenced=True
+            )
         await _crash_or_stall_if_planned(op, "written")
         if self._mode != "offsets":
             await self._commit_consumer_offsets(

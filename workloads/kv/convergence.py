@@ -4,12 +4,20 @@ hold the same data.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ...harness.api.capabilities import KeyValue, Replicas
+from ...harness.api.checker import CheckContext
 from ...harness.api.generators import Context, Generator, Rate, Repeat
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
+from ...harness.api.results import Result
 from ...harness.api.workload import Client, Completion, Invocation, Test, ok
 from ..keys import ReadAll
+from ..metrics import get_metrics
 from ..store_client import StoreClient
 from .kv_delete import KvDelete
+from .measures import measure_convergence
 
 
 class Convergence(KvDelete):
@@ -19,6 +27,10 @@ class Convergence(KvDelete):
     requires = frozenset({"key-value", "replicas"})
     checkers = ("divergence", "availability")
     repeatable_final_reads = False  # each of them already inspects every replica
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        divergent = Measure("divergent keys", get_metrics(results, "divergence").get("divergent"))
+        return [divergent, *measure_convergence(history, context)]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         store: KeyValue = test.system.client("key-value", test.cluster, host, test.config)

@@ -9,13 +9,18 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import KeyValue
+from ...harness.api.checker import CheckContext
 from ...harness.api.generators import Context, Generator, Rate, Repeat
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
+from ...harness.api.results import Result
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, ok
 from ..keys import Keys, ReadAll
 from ..store_client import StoreClient
 from ..witnesses import WITNESS_SHARE, Witnesses
 from .doubtful_writes import REREADS, RereadDoubtfulWrites
+from .measures import measure_read_repairs, measure_stale_reads
 
 workload = Scope("workload")
 
@@ -67,6 +72,9 @@ class Register(Workload):
         )
         self._values = 0
         self._seen = {}
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        return [measure_stale_reads(history), *measure_read_repairs(context)]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         store: KeyValue = test.system.client("key-value", test.cluster, host, test.config)

@@ -4,14 +4,20 @@ and no value that was replaced. Clients write with the causal context of their l
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ...harness.api.capabilities import Siblings
+from ...harness.api.capabilities import Concurrent, KeyValue, Siblings
+from ...harness.api.checker import CheckContext
 from ...harness.api.generators import Context, Generator, Rate
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
+from ...harness.api.permitted_anomalies import Cost, Strain
+from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, ok
 from ..keys import Keys, ReadAll
+from ..metrics import get_metrics, measure_share
 from ..store_client import StoreClient
 from ..witnesses import WITNESS_SHARE, Witnesses
 
@@ -45,6 +51,14 @@ class SiblingsWorkload(Workload):
             scope="workload",
             doc="Fraction of puts that have no causal context",
         ),
+        Setting(
+            name="siblings.keep",
+            default="all",
+            choices=("all", "last"),
+            scope="workload",
+            doc="Which concurrent values a key keeps. all: as siblings, which vector clocks distinguish; "
+            "last: the key is a plain register, in which the last write wins",
+        ),
         WITNESS_SHARE,
     )
     checkers = ("siblings", "availability")
@@ -55,6 +69,13 @@ class SiblingsWorkload(Workload):
     def __init__(self) -> None:
         self._keys = Keys("x", 1, 1)
 
+    def get_required_capabilities(self, config: Mapping[str, Any]) -> frozenset[str]:
+        return self.requires | {"key-value"} if _keeps_last(config) else self.requires
+
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        if _keeps_last(config):
+            yield Cost("siblings.keep", "last", "all", ("sibling-lost",), Blame.WORKLOAD)
+
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {"replicas": tuple(f"x{number}" for number in range(int(config["siblings.keys"])))}
 
@@ -64,8 +85,20 @@ class SiblingsWorkload(Workload):
             "x", int(config["siblings.keys"]), int(config["siblings.ops.per.key"]), Witnesses(test)
         )
 
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        sizes = [len(op.value) for op in history.ops if op.f == "get" and op.type == "ok"]
+        return [
+            Measure("values discarded", get_metrics(results, "siblings").get("lost")),
+            measure_share("reads to merge", sum(size > 1 for size in sizes), len(sizes)),
+            Measure("most siblings", max(sizes, default=None)),
+        ]
+
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
-        store: Siblings = test.system.client("siblings", test.cluster, host, test.config)
+        store: Siblings
+        if _keeps_last(test.config):
+            store = _Registers(test.system.client("key-value", test.cluster, host, test.config))
+        else:
+            store = test.system.client("siblings", test.cluster, host, test.config)
         contexts: dict[str, bytes | None] = {}
 
         async def put_value_with_causal_context(op: Invocation) -> Completion:
@@ -94,6 +127,28 @@ class SiblingsWorkload(Workload):
 
     def final_generator(self, test: Test) -> Generator:
         return ReadAll("final-get", self._keys.used)
+
+
+def _keeps_last(config: Mapping[str, Any]) -> bool:
+    return config.get("siblings.keep") == "last"
+
+
+class _Registers:
+    """Plain registers behind the interface of siblings. A put replaces even a value that it has not seen."""
+
+    def __init__(self, store: KeyValue) -> None:
+        self._store = store
+
+    async def get(self, key: str) -> Concurrent:
+        value = (await self._store.get(key)).value
+        return Concurrent([] if value is None else [value], None)
+
+    async def put(self, key: str, value: Any, context: bytes | None) -> Concurrent:
+        await self._store.put(key, value)
+        return Concurrent([value], None)
+
+    async def close(self) -> None:
+        await self._store.close()
 
 
 class SiblingOperations:

@@ -7,12 +7,19 @@ Keys are grouped, and the history records each group as a set. `add` writes one 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ...harness.api.capabilities import KeyValue
+from ...harness.api.checker import CheckContext
 from ...harness.api.generators import Context, Generator, Rate, Repeat
+from ...harness.api.history.history import History
+from ...harness.api.impact import Measure
+from ...harness.api.results import Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, ok
 from ..keys import ReadAll
 from ..store_client import StoreClient
+from .measures import measure_placement
 
 KEYS_PER_GROUP = 20
 """The number of keys in a group, all of which are read by one operation."""
@@ -42,6 +49,9 @@ class WriteOnce(Workload):
 
     async def setup(self, test: Test) -> None:
         self._values = 0
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        return measure_placement(context)
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         store: KeyValue = test.system.client("key-value", test.cluster, host, test.config)

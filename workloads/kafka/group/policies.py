@@ -62,6 +62,13 @@ SETTINGS: tuple[Setting, ...] = (
         maximum=1_000,
     ),
     workload(
+        "group.consumers",
+        0,
+        "Number of clients that are members of the group; the others produce. 0 means three quarters",
+        minimum=0,
+        maximum=1_000,
+    ),
+    workload(
         "group.grow.to",
         0,
         "Final number of partitions of the topic `events`; "

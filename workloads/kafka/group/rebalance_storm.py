@@ -9,10 +9,17 @@ partitions had no consumer, which can be used to compare eager and cooperative r
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
+from ....harness.api.checker import CheckContext
+from ....harness.api.history.history import History
+from ....harness.api.impact import Measure
+from ....harness.api.results import Result
 from ....harness.api.settings import Setting
 from ....harness.api.workload import Test
+from ...metrics import get_metrics, measure_share
 from .turns import Hazards
 from .workload import Group
 
@@ -42,6 +49,13 @@ class RebalanceStorm(Group):
         ),
     )
     default_concurrency = 8
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        shares = [
+            each["share"] for each in get_metrics(results, "group").get("without_an_owner", {}).values()
+        ]
+        _, lag, duplicates = super().measure(history, context, results)
+        return [measure_share("time without an owner", sum(shares), len(shares)), lag, duplicates]
 
     def get_member_failure_settings(self, test: Test) -> Hazards:
         """Return the members' crash, stall and leave probabilities. Most departures are clean leaves, so

@@ -19,21 +19,26 @@ partition has retired (`workloads.witnesses`), so are the committed offsets.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.capabilities import Groups, TopicPartition
+from ....harness.api.checker import CheckContext
 from ....harness.api.errors import UserError
 from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
+from ....harness.api.history.history import History
+from ....harness.api.impact import Measure
 from ....harness.api.log_settings import FINAL_SENTINEL, PADDING, VARIED_FETCHES
 from ....harness.api.permitted_anomalies import Cost, Strain
-from ....harness.api.results import Blame
+from ....harness.api.results import Blame, Result
 from ....harness.api.settings import Setting, Value
 from ....harness.api.topology import Topology
 from ....harness.api.workload import Client, Invocation, Test
+from ...metrics import get_metrics
 from ...witnesses import Witnesses
+from ..measures import measure_lag
 from ..operations.add_partitions import GrowingSends, PartitionAdder
 from ..operations.committed_offsets import CommittedOffsetQueries, CommittedOffsets
 from ..operations.draining import WriteUntilSuccess
@@ -102,6 +107,11 @@ class Group(ReadsLogBack):
                 f"--concurrency {test.concurrency}: workload group needs at least 3 clients, "
                 "one producer and two group members"
             )
+        if (consumers := int(test.config.get("group.consumers", 0))) >= test.concurrency:
+            raise UserError(
+                f"group.consumers={consumers} leaves none of the {test.concurrency} clients to produce: "
+                f"use --clients {consumers + 1} or more"
+            )
         self._rows = []
         partitions = int(test.config["group.partitions"])
         await create_topics(test, {TOPIC: partitions})
@@ -114,8 +124,16 @@ class Group(ReadsLogBack):
         return {"group-rebalance": "increase --time-limit"}
 
     def list_parties(self, concurrency: int, config: Mapping[str, Any]) -> Mapping[Party, Collection[int]]:
-        feeders = _get_producer_workers(concurrency)
+        feeders = _get_producer_workers(concurrency, config)
         return {"producer": feeders, "consumer": range(feeders.stop, concurrency)}
+
+    def measure(self, history: History, context: CheckContext, results: Sequence[Result]) -> list[Measure]:
+        metrics = get_metrics(results, "group")
+        return [
+            Measure("idle consumers", metrics.get("idle_members")),
+            measure_lag(history),
+            Measure("duplicates", metrics["repeated"] if metrics.get("processed") else None),
+        ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
@@ -163,7 +181,7 @@ class Group(ReadsLogBack):
         return LogClient(handlers, (sender, member, reader, store, offsets))
 
     def generator(self, test: Test) -> Generator:
-        feeders = _get_producer_workers(test.concurrency)
+        feeders = _get_producer_workers(test.concurrency, test.config)
         partitions = int(test.config["group.partitions"])
         most = _get_final_partition_count(test.config)
         # No new partition takes the place of one that retires, so fewer are witnesses.
@@ -182,10 +200,10 @@ class Group(ReadsLogBack):
         names = [str(p) for p in _list_partitions_of_events_topic(test.config)]
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.1)
-            for slot in _get_producer_workers(test.concurrency)
+            for slot in _get_producer_workers(test.concurrency, test.config)
         }
         draining: dict[int, Generator] = dict.fromkeys(
-            range(_get_producer_workers(test.concurrency).stop, test.concurrency),
+            range(_get_producer_workers(test.concurrency, test.config).stop, test.concurrency),
             DrainGroup(names, limit_ms=limit_ms * 0.4, timeout_ms=get_turn_timeout_ms(test.config)),
         )
         grown = (
@@ -216,5 +234,6 @@ def _is_partition_growth_enabled(config: Mapping[str, Any]) -> bool:
     return _get_final_partition_count(config) > int(config["group.partitions"])
 
 
-def _get_producer_workers(concurrency: int) -> range:
-    return range(max(1, concurrency // 4))
+def _get_producer_workers(concurrency: int, config: Mapping[str, Any]) -> range:
+    consumers = int(config.get("group.consumers", 0))
+    return range(max(1, concurrency - consumers if consumers else concurrency // 4))
