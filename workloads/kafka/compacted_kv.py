@@ -176,7 +176,6 @@ class CompactedKv(Workload):
         return [
             Measure("records kept", kept),
             Measure("records removed", removed),
-            Measure("keys kept", keys),
         ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
