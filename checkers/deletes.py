@@ -230,7 +230,7 @@ def _find_missing_write(
                 f"but the final read by process {read.process}{replica_suffix(read)} returned "
                 f"{quote_value(read.value)}"
             ),
-            operations=(*([] if earlier is None else [earlier]), last, read),
+            operations=(last, *([] if earlier is None else [earlier]), read),
             value=last.invoke.value,
         )
     ]

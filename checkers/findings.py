@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.anomalies import Cause
+from ..harness.api.anomalies import Cause, get_anomaly_definition
 from ..harness.api.blame import assign_blame_to_anomalies
 from ..harness.api.checker import CheckContext
 from ..harness.api.formatting import format_percentage
@@ -104,9 +104,16 @@ def group_findings_into_anomalies(
                 allowed=name in allowed,
                 cause=first.cause,
                 data={**explanation.data, "instances": instances},
+                writes=_list_lost_writes(name, group),
             )
         )
     return assign_blame_to_anomalies(anomalies, history, context, proven_at)
+
+
+def _list_lost_writes(name: str, group: Sequence[AnomalyInstance]) -> tuple[int, ...] | msgspec.UnsetType:
+    if not get_anomaly_definition(name).loss:
+        return msgspec.UNSET
+    return tuple(finding.ops[0] for finding in group if finding.ops)
 
 
 def _format_anomaly_occurrence_count(count: int, whole: tuple[int, str] | None, partition: str) -> str:

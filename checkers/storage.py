@@ -323,7 +323,7 @@ def _report_stale(key: str, old: _Version, new: _Version) -> Violation:
         if kept or update.outcome != "ok":
             name = "torn-txn"
             sentence = f"{sentence}; the rest of that batch was applied"
-    return _report(name, key, read, sentence, old.update.operation, update, new.reader)
+    return _report(name, key, read, sentence, update, old.update.operation, new.reader)
 
 
 def _report(name: str, key: str, read: Operation, what: str, *others: Operation | None) -> Violation:

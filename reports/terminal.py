@@ -19,6 +19,7 @@ from .blame import summarize_blame
 from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
 from .hazards import format_hazards, read_hazards
+from .impact import describe_impact, describe_safe_cost, read_impact
 from .needs import describe_needed_faults
 from .page import build_repro_command, list_deciding_checkers
 from .remedies import find_advice_for_unknown_verdict
@@ -61,6 +62,8 @@ def format_run_summary(
     if colour:
         lines[0] = lines[0].replace(verdict, f"{COLOURS.get(verdict, '')}{verdict}{RESET}", 1)
     lines += format_hazards(read_hazards(result), "  ")
+    if (impact := read_impact(result)) and (text := describe_impact(impact)):
+        lines.append(f"  measured   {replace_control_characters(text)}")
     lines[1:1] = [
         f"  panic      {replace_control_characters(text)}" for text in describe_server_failures(result)
     ]
@@ -156,6 +159,8 @@ def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str,
     if worst:
         lines += format_anomaly(worst[0])
         lines += format_blame(worst[0])
+        if cost := describe_safe_cost(result, worst[0]):
+            lines.append(f"  cost       {replace_control_characters(cost)}")
         if needs := describe_needed_faults(result):
             lines.append(f"  needs      {replace_control_characters('; '.join(needs))}")
         advice = collect_advice(worst)

@@ -57,6 +57,7 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
             first.txns, first.txns[-1], first.sentence, keys=[key], context=_find_rivals(txns, *first.ops)
         ),
         cause=Cause.GONE,
+        writes=tuple(int(txns.invoke_index[loss.txns[0]]) for loss in found.lost),
         data={
             **explainer.serialize_non_cycle_anomaly(first),
             "instances": [{"summary": loss.sentence} for loss in shown],

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import msgspec
 
+END_TO_END = "end-to-end"
 MAX_MEASURES = 3
 """The number of measures that a workload may add."""
 
@@ -18,7 +19,7 @@ class Period(msgspec.Struct, frozen=True, omit_defaults=True):
     start_s: float
     end_s: float
     partial: bool = False
-    """True if other requests of the same kind were served, for example by another partition."""
+    """True if other requests of the same kind were served. A partition that serves none is down."""
     unfinished: bool = False
     """True if the workload ended first, so that the outage may have been longer."""
 
@@ -32,11 +33,23 @@ class Outage(msgspec.Struct, frozen=True):
 
     total_s: float = 0.0
     longest_s: float = 0.0
+    """Periods that adjoin count as one outage."""
     periods: tuple[Period, ...] = ()
+    unobserved_s: float = 0.0
+    """Further time in which too few requests were made to tell."""
+
+    @property
+    def partial_s(self) -> float:
+        return round(sum(period.seconds for period in self.periods if period.partial), 3)
+
+    @property
+    def is_lower_bound(self) -> bool:
+        """True if the outage may have been longer than measured."""
+        return self.unobserved_s > 0 or any(period.unfinished for period in self.periods)
 
 
 class LostWrites(msgspec.Struct, frozen=True):
-    """The writes that one fault lost, from the first acknowledgement to the last."""
+    """Lost writes in close succession, from the first acknowledgement to the last."""
 
     start_s: float
     end_s: float
@@ -105,3 +118,8 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     simulated: bool = False
     timeouts: dict[str, int] = {}
     """The timeouts of the run, in milliseconds, that are shorter than the product's defaults."""
+
+    @property
+    def longest_outage_s(self) -> float | None:
+        """The longest outage of reads or writes, or None if neither was measured."""
+        return max((each.longest_s for each in (self.writes, self.reads) if each is not None), default=None)

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from .advice import Advice
+from .impact import Impact
 
 
 class Verdict(StrEnum):
@@ -168,6 +169,10 @@ class Anomaly(msgspec.Struct, frozen=True, kw_only=True):
     """The known flaw of the tested release that caused the anomaly, or may have."""
     advice: Advice | msgspec.UnsetType = msgspec.UNSET
     """The measured facts about the application under test, and the changes if the cause is known."""
+    writes: tuple[int, ...] | msgspec.UnsetType = msgspec.UNSET
+    """For a loss, the history index of the invocation of each lost write. Unlike `ops`, it is complete."""
+    safe_impact: Impact | msgspec.UnsetType = msgspec.UNSET
+    """The outages and the latency of the rerun in `weighed`, if that did not show the anomaly."""
 
 
 MISSING_OUTPUTS = "missing_outputs"

@@ -409,6 +409,12 @@ class Observation:
         """
         return ()
 
+    def list_short_timeouts(
+        self, config: Mapping[str, Any], capabilities: Collection[str]
+    ) -> Mapping[str, int]:
+        """Return the timeouts that bound an outage and are shorter than the product's defaults, by name."""
+        return {}
+
     def list_excluded_situations(self, config: Mapping[str, Any], elapsed_ms: float) -> Iterable[str]:
         """Return the situations that these settings rule out in a run of that length, by the wall clocks."""
         return ()

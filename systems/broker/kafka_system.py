@@ -95,13 +95,24 @@ class KafkaSystem(System):
         return list_logs(topology, config)
 
     def list_timeouts_ms(self, config: Mapping[str, Any], capabilities: Collection[str]) -> Iterable[int]:
-        names = ["replica.lag.time.max.ms", "request.timeout.ms"]
+        return list(self._get_timeouts(config, capabilities).values())
+
+    def list_short_timeouts(
+        self, config: Mapping[str, Any], capabilities: Collection[str]
+    ) -> Mapping[str, int]:
+        timeouts = self._get_timeouts(config, capabilities, "broker.session.timeout.ms")
+        return {name: ms for name, ms in timeouts.items() if ms < RELEASES.timeouts[name]}
+
+    def _get_timeouts(
+        self, config: Mapping[str, Any], capabilities: Collection[str], *others: str
+    ) -> dict[str, int]:
+        names = [*others, "replica.lag.time.max.ms", "request.timeout.ms"]
         if "groups" in capabilities:
             is_classic = config["group.protocol"] == "classic"
             names.append("session.timeout.ms" if is_classic else "group.consumer.session.timeout.ms")
         if "log-transactions" in capabilities:
             names.append("transaction.timeout.ms")
-        return [int(config[name]) for name in names if name in config]
+        return {name: int(config[name]) for name in names if name in config}
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         from ..clients.kafka.client import create_client

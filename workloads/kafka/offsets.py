@@ -37,6 +37,7 @@ class Offsets(OneTopic, ReadsLogBack):
     two_for = "one to send and one to query offsets"
     description = "queries end offsets while other clients write: does an end offset ever move backwards?"
     settings: tuple[Setting, ...] = (make_partition_count_setting("offsets", TOPIC),)
+    operation_kinds: Mapping[str, str] = {"end-offset": "read"}
     checkers = ("offsets", "log", "liveness", "availability")
     default_rate = 80.0
     default_concurrency = 6

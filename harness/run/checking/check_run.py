@@ -37,6 +37,7 @@ from ..planning.plan import Plan
 from ..recording import Recording
 from .accepted_flaws import waive_flaws
 from .hazards import list_hazards
+from .impact import measure_impact
 from .situations import list_unreachable_situations
 from .slowdown import find_slowdown
 from .tested import (
@@ -140,6 +141,11 @@ def check_and_explain(
         warnings = list(result.warnings)
         with explaining(warnings):
             result.not_shown = merge_unshown(list_hazards(spec, system, checkers), found) or msgspec.UNSET
+        result.warnings = tuple(warnings)
+    if history.operations and spec.workload in registry.list_names("workloads"):
+        warnings = list(result.warnings)
+        with explaining(warnings):
+            result.impact = measure_impact(spec, system, history, context, result.results, recording.phases)
         result.warnings = tuple(warnings)
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version

@@ -107,7 +107,7 @@ def _apply_rerun(anomaly: Anomaly, answer: Anomaly | None) -> Anomaly:
     if answer is None or not _blames_setting(anomaly):
         return anomaly
     if answer.weighed is not None and answer.weighed.silent:
-        return msgspec.structs.replace(anomaly, weighed=answer.weighed)
+        return msgspec.structs.replace(anomaly, weighed=answer.weighed, safe_impact=answer.safe_impact)
     return msgspec.structs.replace(
         anomaly, blame=answer.blame, permitted_by=answer.permitted_by, weighed=answer.weighed
     )
@@ -118,7 +118,7 @@ class _ControlRuns:
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._found: dict[str, AnomaliesByName | None] = {}
+        self._found: dict[str, RunResult | None] = {}
 
     def retest_safely(self, suspect: Anomaly) -> Anomaly | None:
         """Rerun the test, changing the settings suspected of causing an anomaly to safe values one by one,
@@ -129,22 +129,20 @@ class _ControlRuns:
         safe: dict[str, Any] = {}
         while (choice := suspect.permitted_by) and choice.safe is not None and choice.setting not in safe:
             safe[choice.setting] = choice.safe
-            found = self._run_with_safe_settings(safe)
-            if found is None:
+            result = self._run_with_safe_settings(safe)
+            if result is None or (found := _index_anomalies(result)) is None:
                 return None
             if suspect.name not in found:
-                return msgspec.structs.replace(suspect, weighed=AblationResult(safe, silent=True))
+                rerun = AblationResult(safe, silent=True)
+                return msgspec.structs.replace(suspect, weighed=rerun, safe_impact=result.impact)
             suspect = found[suspect.name]
         return msgspec.structs.replace(suspect, weighed=AblationResult(safe, silent=False))
 
-    def _run_with_safe_settings(self, safe: Mapping[str, Any]) -> AnomaliesByName | None:
-        """Return the anomalies of a run with the `safe` settings, or None if it is rejected, inconclusive
-        or over the run limit.
-        """
+    def _run_with_safe_settings(self, safe: Mapping[str, Any]) -> RunResult | None:
+        """Return the result of a run with the `safe` settings, or None if it is rejected or over the limit."""
         asked = repr(sorted(safe.items()))
         if asked not in self._found and len(self._found) < MAX_CONTROL_RUNS:
-            result = repeat_with_settings(self._plan, {**self._plan.spec.settings, **safe})
-            self._found[asked] = None if result is None else _index_anomalies(result)
+            self._found[asked] = repeat_with_settings(self._plan, {**self._plan.spec.settings, **safe})
         return self._found.get(asked)
 
 

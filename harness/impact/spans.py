@@ -1,0 +1,64 @@
+"""Sets of time intervals, in nanoseconds."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+SECOND = 1_000_000_000
+
+
+class Span(NamedTuple):
+    start: int
+    end: int
+
+
+class Spans:
+    """The union of some intervals."""
+
+    def __init__(self, spans: Iterable[tuple[int, int]] = ()) -> None:
+        self._starts: list[int] = []
+        self._ends: list[int] = []
+        for start, end in sorted(spans):
+            if self._ends and start <= self._ends[-1]:
+                self._ends[-1] = max(self._ends[-1], end)
+            elif start <= end:
+                self._starts.append(start)
+                self._ends.append(end)
+
+    def __iter__(self) -> Iterator[Span]:
+        return map(Span, self._starts, self._ends)
+
+    def __len__(self) -> int:
+        return len(self._starts)
+
+    @property
+    def total(self) -> int:
+        return sum(self._ends) - sum(self._starts)
+
+    def count_ended(self, time: int) -> int:
+        """Return how many of the intervals have ended by that time."""
+        return bisect_right(self._ends, time)
+
+    def overlaps(self, start: int, end: int) -> bool:
+        index = bisect_right(self._ends, start)
+        return index < len(self._starts) and self._starts[index] <= end
+
+    def list_gaps(self, start: int, end: int) -> Iterator[Span]:
+        """Yield the parts of an interval that are not covered."""
+        index = bisect_right(self._ends, start)
+        while index < len(self._starts) and self._starts[index] < end:
+            if start < self._starts[index]:
+                yield Span(start, self._starts[index])
+            start = self._ends[index]
+            index += 1
+        if start < end:
+            yield Span(start, end)
+
+    def subtract(self, other: Spans) -> Spans:
+        return Spans(gap for span in self for gap in other.list_gaps(*span))
+
+
+def to_seconds(time: float) -> float:
+    return round(time / SECOND, 3)

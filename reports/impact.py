@@ -1,0 +1,123 @@
+"""Sentences and table cells for the loss, the outages and the latency of runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import msgspec
+
+from ..harness.api.formatting import format_count, join_names_as_english_list
+from ..harness.api.impact import Impact, Loss, Measure, Outage
+from ..harness.api.settings import format_setting_value
+
+NOT_MEASURED = "not measured"
+
+
+def read_impact(stored: Mapping[str, Any], key: str = "impact") -> Impact | None:
+    """Return the measures of a stored result or anomaly, or None if it has none."""
+    try:
+        return msgspec.convert(stored.get(key), Impact)
+    except msgspec.ValidationError:
+        return None
+
+
+def format_ms(ms: float) -> str:
+    return f"{ms:,.1f} ms" if ms < 100 else f"{ms:,.0f} ms"
+
+
+def format_outage(outage: Outage | None) -> str:
+    """Return the total time of the outages, as in `3.2 s` or `at least 15.0 s (partial)`."""
+    if outage is None:
+        return NOT_MEASURED
+    total, longest, partial = (f"{s:.1f} s" for s in (outage.total_s, outage.longest_s, outage.partial_s))
+    notes = [] if longest == total else [f"longest {longest}"]
+    if outage.partial_s >= 0.1:
+        notes.append("partial" if partial == total else f"partial for {partial}")
+    bound = "at least " if outage.is_lower_bound else ""
+    return bound + total + (f" ({', '.join(notes)})" if notes else "")
+
+
+def format_measure(measure: Measure) -> str:
+    if measure.value is None:
+        return NOT_MEASURED
+    number = f"{measure.value:,.0f}" if abs(measure.value) >= 100 else f"{measure.value:.3g}"
+    return f"{number} {measure.unit}".strip()
+
+
+def describe_loss(loss: Loss | None) -> str:
+    if loss is None:
+        return f"loss {NOT_MEASURED}"
+    if not loss.writes:
+        return "no write lost"
+    seconds = f"{loss.longest_s:.1f} s of writes" if (loss.longest_s or 0) >= 0.1 else ""
+    if loss.largest < loss.writes:
+        seconds = f"up to {' or '.join(filter(None, (f'{loss.largest:,}', seconds)))} in one fault"
+    return f"{format_count(loss.writes, 'write')} lost" + (f" ({seconds})" if seconds else "")
+
+
+def describe_impact(impact: Impact) -> str:
+    """Return the one line that summarizes a run, or an empty string if nothing was measured."""
+    if impact.longest_outage_s is None and not (impact.loss or impact.latencies or impact.measures):
+        return ""
+    parts = [describe_loss(impact.loss)]
+    if impact.faults or impact.longest_outage_s:
+        parts += [_describe_outage("write", impact.writes), _describe_outage("read", impact.reads)]
+    medians = ", ".join(f"{each.operation} {format_ms(each.median_ms)}" for each in impact.latencies[:2])
+    parts.append(f"median {medians}" if medians else f"latency {NOT_MEASURED}")
+    if impact.simulated:
+        parts[-1] += " (simulated times)"
+    return "; ".join([*parts, *(f"{each.name} {format_measure(each)}" for each in impact.measures)])
+
+
+def _describe_outage(kind: str, outage: Outage | None) -> str:
+    if outage is not None and not outage.total_s:
+        return f"no {kind} outage"
+    return f"{kind} outage {format_outage(outage)}"
+
+
+def describe_change(before: Impact, after: Impact) -> str:
+    """Return the outages, latencies and other measures of a rerun, each beside that of the first run."""
+    figures = []
+    if before.faults:
+        figures += [
+            ("write outage", format_outage(before.writes), format_outage(after.writes)),
+            ("read outage", format_outage(before.reads), format_outage(after.reads)),
+        ]
+    medians = {each.operation: format_ms(each.median_ms) for each in after.latencies}
+    figures += [
+        (f"median {each.operation}", format_ms(each.median_ms), medians.get(each.operation, NOT_MEASURED))
+        for each in before.latencies[:2]
+    ]
+    values = {each.name: format_measure(each) for each in after.measures}
+    figures += [
+        (each.name, format_measure(each), values.get(each.name, NOT_MEASURED)) for each in before.measures
+    ]
+    measured = [(name, old, new) for name, old, new in figures if NOT_MEASURED not in (old, new)]
+    parts = [f"{name} {old} → {new}" for name, old, new in measured if old != new]
+    if same := [name for name, old, new in measured if old == new]:
+        parts.append(f"the same {join_names_as_english_list(same)}")
+    parts += [f"{name} {new}" for name, old, new in figures if NOT_MEASURED in (old, new) and old != new]
+    return "; ".join(parts)
+
+
+def describe_safe_cost(result: Mapping[str, Any], anomaly: Mapping[str, Any]) -> str:
+    """Return what the settings that prevented an anomaly cost in their rerun, or an empty string."""
+    rerun = anomaly.get("weighed") or {}
+    before, after = read_impact(result), read_impact(anomaly, "safe_impact")
+    if before is None or after is None or not (change := describe_change(before, after)):
+        return ""
+    settings = " and ".join(f"{name}={format_setting_value(value)}" for name, value in rerun["safe"].items())
+    return f"with {settings}, in this seed: {change}"
+
+
+def describe_time_scale(impacts: Iterable[Impact]) -> str:
+    """Return the caveat about simulated times and shortened timeouts, or an empty string."""
+    impacts = list(impacts)
+    sentences = []
+    if any(each.simulated for each in impacts):
+        sentences.append("Simulated times compare settings, and do not predict those of a real cluster.")
+    timeouts = dict.fromkeys(f"{name}={ms}" for each in impacts for name, ms in each.timeouts.items())
+    if timeouts:
+        sentences.append(f"These timeouts are shorter than the product's defaults: {', '.join(timeouts)}.")
+    return " ".join(sentences)
