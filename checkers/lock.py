@@ -110,7 +110,10 @@ class LockChecker(Checker):
         if context.foreign and not context.config.get("lock.lease"):
             last_done = dict.fromkeys(last_done)
         every = [o for o in history.operations if o.f in ("acquire", "renew", "release", "use")]
-        term = LeaseDuration(int(context.config.get("lock.ttl.ms", 0)) * NS_PER_MS)
+        requested_ms = int(context.config.get("lock.ttl.ms", 0))
+        grants = () if context.foreign else (op.extra.get("granted_ms") for op in history.ops)
+        lease_ms = min([requested_ms, *filter(None, grants)])
+        term = LeaseDuration(lease_ms * NS_PER_MS)
         moments = _EventTimes(history, timed=term.ns > 0)
         judge = LeaseSearch(term)
         for key, operations in group_operations_by_key(every).items():
@@ -141,6 +144,12 @@ class LockChecker(Checker):
                 f"the lock was acquired {format_count(len(acquired), 'time')} in "
                 f"{format_count(len(every), 'operation')}"
             )
+        measures: dict[str, Any] = {"acquired": len(acquired)}
+        if lease_ms < requested_ms:
+            measures["told"] = (
+                f"leases were checked as {lease_ms} ms, which the server granted "
+                f"for lock.ttl.ms={requested_ms}"
+            )
         return result_from_violations(
             "lock",
             history,
@@ -148,7 +157,7 @@ class LockChecker(Checker):
             found,
             doubt=doubt,
             undecided=judge.undecided > 0,
-            measures={"acquired": len(acquired)},
+            measures=measures,
         )
 
 

@@ -406,7 +406,7 @@ class Locks(Protocol):
         """Acquire the lock and return its fencing token, or None if the system has no tokens.
 
         If locks can expire, `ttl_ms` is the lease duration. Raises `DefiniteFailure` if another client holds
-        the lock.
+        the lock. If the server grants a shorter lease, the client's optional attribute `lease_ms` states it.
         """
         ...
 

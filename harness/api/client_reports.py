@@ -15,12 +15,13 @@ from typing import Literal, NamedTuple
 
 from .errors import PROGRAMMING_ERRORS
 
-Defect = Literal["undecodable", "wrong-type", "duplicate-row", "wrong-key"]
+Defect = Literal["undecodable", "wrong-type", "duplicate-row", "wrong-key", "checksum"]
 DEFECTS: dict[Defect, str] = {
     "undecodable": "cannot be decoded",
     "wrong-type": "has the wrong type or shape",
     "duplicate-row": "has two rows for one primary key",
     "wrong-key": "belongs to another key or request",
+    "checksum": "has a wrong checksum",
 }
 MAX_QUOTED = 200
 _PACKAGE = __name__.partition(".")[0]

@@ -132,8 +132,6 @@ class StoreProtocol(WireProtocol):
                             return ""
                         except FAILURES as error:
                             errors.append(str(error))
-                        except (LookupError, ValueError) as error:
-                            return f"a response lacks a field or has an unexpected value: {error!r}"
             return "; ".join(dict.fromkeys(filter(None, errors))) or "no response"
         finally:
             await client.close()

@@ -71,7 +71,10 @@ class LockWorkload(Workload):
         ttl_ms = int(test.config["lock.ttl.ms"])
 
         async def acquire_lock(op: Invocation) -> Completion:
-            return ok(await store.acquire(str(op.key), ttl_ms))
+            token = await store.acquire(str(op.key), ttl_ms)
+            granted_ms = getattr(store, "lease_ms", None)
+            is_shorter = isinstance(granted_ms, int) and 0 < granted_ms < ttl_ms
+            return ok(token, granted_ms=granted_ms) if is_shorter else ok(token)
 
         async def use_resource_guarded_by_lock(op: Invocation) -> Completion:
             await store.use(str(op.key), op.value)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...api.client_reports import DEFECTS, BugReport, Report
+from ...api.data_files import CORRUPTION_KINDS
 from ...api.failures import IMPOSSIBLE_REPLY, Failure
 from ...client_log import CURRENT_HOST
 from ..recording import CLIENT_ERROR
@@ -22,6 +23,7 @@ def record_report(run: RunContext, workers: Sequence[Worker], report: Report) ->
     worker = dict(zip(run.plan.topology.clients, workers, strict=True)).get(CURRENT_HOST.get())
     if worker is None or len(run.recording.failures) >= MAX_FAILURES:
         return
+    is_detected = report.defect == "checksum" and not run.plan.schedule.kinds.isdisjoint(CORRUPTION_KINDS)
     run.recording.failures.append(
         Failure(
             kind=IMPOSSIBLE_REPLY,
@@ -31,6 +33,7 @@ def record_report(run: RunContext, workers: Sequence[Worker], report: Report) ->
             error=report.exchange,
             cause=report.defect,
             ops=None if worker.last_invocation is None else (worker.last_invocation,),
+            excuse="the checksum lets clients detect the files that faults damage" if is_detected else "",
             may_be_symptom=report.is_recorded,
         )
     )

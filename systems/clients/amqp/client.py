@@ -10,10 +10,14 @@ from collections.abc import Mapping
 from typing import Any
 
 import aio_pika
-from aio_pika.exceptions import AMQPError, PublishError
+from aio_pika.exceptions import AMQPError, InvalidFrameError, PublishError
 
 from ....harness.api.capabilities import DefiniteFailure, Delivery
+from ....harness.api.client_reports import ImpossibleReply, report_reply
 from ....harness.api.cluster import Cluster
+from ..values import (
+    decode_text,
+)
 from .system import get_login
 
 QUORUM_ARGUMENTS = {"x-queue-type": "quorum", "x-delivery-limit": 2**31 - 1}
@@ -77,7 +81,7 @@ class AmqpMessages:
             raise DefiniteFailure(f"no queue: {type(error).__name__}: {error}") from None
         return self._queues[name]
 
-    async def _await_broker_response(self, call: Any) -> Any:
+    async def _await_broker_response(self, call: Any, request: str) -> Any:
         """Await the AMQP operation `call` with a timeout. Raise `DefiniteFailure` if no queue accepted the
         message, or `OSError` if it is unknown whether the operation took effect.
         """
@@ -88,24 +92,37 @@ class AmqpMessages:
             raise DefiniteFailure("no queue took it") from None
         except (AMQPError, OSError, RuntimeError) as error:
             await self._switch_to_next_node()
+            if isinstance(error, InvalidFrameError):
+                # Only a frame that cannot be parsed has another error as its cause.
+                raise report_reply(
+                    request, error, "undecodable" if error.__cause__ else "wrong-type"
+                ) from None
             raise ConnectionError(f"{type(error).__name__}: {error}") from None
 
     async def send(self, queue: str, message: str) -> None:
         declared = await self._declare_queue(queue)
         body = aio_pika.Message(message.encode(), delivery_mode=aio_pika.DeliveryMode.PERSISTENT)
         publish = self._channel.default_exchange.publish(body, declared.name, mandatory=self._confirms)
-        await self._await_broker_response(publish)
+        await self._await_broker_response(publish, f"Basic.Publish {queue}")
 
     async def receive(self, queue: str) -> Delivery | None:
-        given = await self._await_broker_response((await self._declare_queue(queue)).get(fail=False))
-        return None if given is None else Delivery(given.body.decode(), given)
+        request = f"Basic.Get {queue}"
+        given = await self._await_broker_response((await self._declare_queue(queue)).get(fail=False), request)
+        if given is None:
+            return None
+        try:
+            return Delivery(decode_text(request, given.body), given)
+        except ImpossibleReply:
+            await self.close()  # The server then delivers the message again, so it does not count as lost.
+            raise
 
     async def acknowledge(self, queue: str, receipt: Any) -> None:
-        await self._await_broker_response(receipt.ack())
+        await self._await_broker_response(receipt.ack(), "Basic.Ack")
         # The server does not reply to an acknowledgement, so wait for the reply to a later request. Some
         # servers compare the properties even of a passive declaration.
         await self._await_broker_response(
-            self._channel.declare_queue(queue, passive=True, durable=True, arguments=self._arguments)
+            self._channel.declare_queue(queue, passive=True, durable=True, arguments=self._arguments),
+            f"Queue.Declare {queue}",
         )
 
     async def _switch_to_next_node(self) -> None:

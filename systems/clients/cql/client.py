@@ -10,20 +10,32 @@ import json
 import struct
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import count
 from typing import Any
 from uuid import UUID
 
 from cassandra import ConsistencyLevel as Level
+from cassandra import DriverException
 from cassandra import protocol as cql
 
 from ....harness.api import client_clock
 from ....harness.api.capabilities import DefiniteFailure, Read
+from ....harness.api.client_reports import report_reply
 from ....harness.api.cluster import Cluster
 from ..session import Session, client_host_number, get_node_addresses, get_node_names
+from ..values import (
+    CODEC_ERRORS,
+    decode_elements,
+    decode_number,
+    decode_row,
+    decode_rows,
+    decode_value,
+    decoding,
+)
 from .system import GC_GRACE_S
 
-VERSION, HEADER = 4, struct.Struct("!BBhBi")
+VERSION, HEADER = 4, struct.Struct("!BBhBI")
 COPIES = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
 ALWAYS_TRUE_CONDITION = " IF value != ''"
 """A condition that is true for every register, because a JSON value is never empty."""
@@ -33,7 +45,7 @@ SCHEMA_AGREEMENT_S = 10.0
 
 class CqlSession(Session):
     async def perform_handshake(self) -> None:
-        await self._send_message(cql.StartupMessage(cqlversion="3.4.5", options={}))
+        await self._send_message(cql.StartupMessage(cqlversion="3.4.5", options={}), "STARTUP")
 
     async def query(self, text: str, *values: bytes | None, level: int, dated: int | None = None) -> Any:
         """Run a query and return its rows. Raise `DefiniteFailure` if nothing was written, or `OSError` if
@@ -43,7 +55,7 @@ class CqlSession(Session):
         message.query_params = list(values)
         try:
             await self.open()
-            return (await self._send_message(message)).parsed_rows
+            response = await self._send_message(message, _quote(text, *values))
         except cql.ErrorMessage as error:
             if isinstance(error, cql.RequestValidationException):
                 raise
@@ -52,12 +64,25 @@ class CqlSession(Session):
             # A lightweight transaction can be accepted and then fail with too few replicas.
             refused = isinstance(error, cql.UnavailableErrorMessage) and " IF " not in text
             raise (DefiniteFailure if refused else ConnectionError)(str(error)) from None
+        if not isinstance(response, cql.ResultMessage):
+            raise report_reply(_quote(text, *values), response, "wrong-type")
+        return response.parsed_rows
 
-    async def _send_message(self, message: Any) -> Any:
+    async def _send_message(self, message: Any, quoted: str) -> Any:
         async def read_response(reader: asyncio.StreamReader) -> Any:
             _, flags, stream, code, length = HEADER.unpack(await reader.readexactly(HEADER.size))
             body = await reader.readexactly(length)
-            return cql.ProtocolHandler.decode_message(VERSION, {}, stream, flags, code, body, None, None)
+            decode = partial(
+                cql.ProtocolHandler.decode_message, VERSION, {}, stream, flags, code, body, None, None
+            )
+            if code == cql.ErrorMessage.opcode:
+                with contextlib.suppress(*CODEC_ERRORS):  # The driver does not know every server's details.
+                    return decode()
+                raise ConnectionError(f"error {body!r:.200}")
+            if stream:
+                raise report_reply(quoted, body, "wrong-key")
+            with decoding(quoted, body, DriverException, cql.NotSupportedError):
+                return decode()
 
         request = cql.ProtocolHandler.encode_message(message, 0, VERSION, None, False)
         response = await self.send_request_and_read_response(request, read_response)
@@ -193,8 +218,12 @@ class CqlClient(CqlSession):
 class CqlKeyValue(CqlClient):
     async def get(self, key: str) -> Read:
         level = Level.SERIAL if self.lightweight else None
-        rows = await self.read("SELECT value FROM chaos.registers WHERE key = ?", key, level=level)
-        return Read(json.loads(rows[0][0]) if rows and rows[0][0] else None)
+        text = "SELECT value FROM chaos.registers WHERE key = ?"
+        request = _quote(text, key)
+        row = decode_row(request, await self.read(text, key, level=level))
+        return Read(
+            decode_value(request, row[0], keep_text=True) if row and row[0] not in (None, "") else None
+        )
 
     async def put(self, key: str, value: Any) -> None:
         condition = ALWAYS_TRUE_CONDITION if self.lightweight else ""
@@ -209,7 +238,11 @@ class CqlKeyValue(CqlClient):
 
     async def compare_and_set(self, key: str, old: Any, new: Any) -> bool:
         text = "UPDATE chaos.registers SET value = ? WHERE key = ? IF value = ?"
-        return bool((await self.write(text, _encode_json(new), key.encode(), _encode_json(old)))[0][0])
+        values = _encode_json(new), key.encode(), _encode_json(old)
+        match rows := await self.write(text, *values):
+            case [[bool(applied), *_]]:
+                return applied
+        raise report_reply(_quote(text, *values), rows, "wrong-type")
 
 
 class CqlSets(CqlClient):
@@ -224,7 +257,11 @@ class CqlSets(CqlClient):
         )
 
     async def members(self, key: str) -> list[str]:
-        return sorted(row[0] for row in await self.read("SELECT element FROM chaos.sets WHERE key = ?", key))
+        text = "SELECT element FROM chaos.sets WHERE key = ?"
+        request = _quote(text, key)
+        return decode_elements(
+            request, (row[0] for row in decode_rows(request, await self.read(text, key), 1))
+        )
 
 
 class CqlCounters(CqlClient):
@@ -233,8 +270,9 @@ class CqlCounters(CqlClient):
         await self.write(text, struct.pack("!q", delta), key.encode())
 
     async def value(self, key: str) -> int:
-        rows = await self.read("SELECT value FROM chaos.counters WHERE key = ?", key)
-        return int(rows[0][0]) if rows else 0
+        text = "SELECT value FROM chaos.counters WHERE key = ?"
+        row = decode_row(_quote(text, key), await self.read(text, key))
+        return decode_number(_quote(text, key), row[0]) if row else 0
 
 
 CLIENTS: Mapping[str, type[CqlClient]] = {
@@ -243,6 +281,10 @@ CLIENTS: Mapping[str, type[CqlClient]] = {
     "sets": CqlSets,
     "counters": CqlCounters,
 }
+
+
+def _quote(text: str, *values: str | bytes | None) -> str:
+    return f"{text} {list(values)}"
 
 
 def _encode_json(value: Any) -> bytes | None:

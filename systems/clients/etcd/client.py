@@ -17,9 +17,15 @@ from typing import Any, Protocol
 from ....harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
 from ....harness.api.cluster import Cluster
 from ....harness.api.node import Address
-from ..values import decode_value
+from ..values import (
+    decode_elements,
+    decode_number,
+    decode_text,
+    decode_value,
+)
 from .gateway import Gateway, decode_base64, encode_base64, get_prefix_range_end
 from .kv_service import COMPARE_VALUE, COMPARE_VERSION, KvService
+from .replies import require_field, verify_keys, verify_range
 
 MAX_ATTEMPTS = 20
 LOCK_WAIT_S = 0.2
@@ -76,7 +82,10 @@ class EtcdClient:
             self._gateway_node = self.node or ""
         # A watch in between has its own connection, to another member.
         self.node = self._gateway_node
-        return await self._move_on_after_failure(self._gateway.call(method, **request))
+        response = await self._move_on_after_failure(self._gateway.call(method, **request))
+        if method == "kv/range":
+            verify_range(request, response)
+        return response
 
     async def _move_on_after_failure(self, call: Awaitable[Any]) -> Any:
         """Return the result of a call. If the call fails, the next one goes to the next member."""
@@ -116,7 +125,7 @@ class EtcdClient:
         guard = {
             "key": encode_base64(key),
             "target": "MOD",
-            "mod_revision": held["mod_revision"] if held else "0",
+            "mod_revision": require_field(f"Range {key}", held, "mod_revision") if held else "0",
         }
         put = {"request_put": {"key": encode_base64(key), "value": encode_base64(value)}}
         answer = await self.call("kv/txn", compare=[guard], success=[put])
@@ -136,7 +145,10 @@ class EtcdKeyValue(EtcdClient):
 
     async def get(self, key: str) -> Read:
         held = (await self._call_service("Range", key=key.encode(), serializable=self._serializable)).kvs
-        return Read(decode_value(held[0].value), held[0].mod_revision or None) if held else Read(None)
+        if not held:
+            return Read(None)
+        verify_keys(key.encode(), [each.key for each in held])
+        return Read(decode_value(f"Range {key}", held[0].value, keep_text=True), held[0].mod_revision or None)
 
     async def put(self, key: str, value: Any) -> Any:
         response = await self._call_service("Put", key=key.encode(), value=json.dumps(value).encode())
@@ -171,14 +183,18 @@ class EtcdCounters(EtcdClient):
         for _ in range(MAX_ATTEMPTS):
             with before_write():
                 held = await self.read_key_range(key)
-            before = int(decode_base64(held[0]["value"])) if held else 0
+            before = _decode_counter(key, held)
             if await self.put_if_unchanged(key, held[0] if held else None, str(before + delta)):
                 return
         raise DefiniteFailure(f"others were faster {MAX_ATTEMPTS} times")
 
     async def value(self, key: str) -> int:
         held = await self.read_key_range(key)
-        return int(decode_base64(held[0]["value"])) if held else 0
+        return _decode_counter(key, held)
+
+
+def _decode_counter(key: str, held: list[Any]) -> int:
+    return decode_number(f"Range {key}", decode_base64(held[0].get("value", ""))) if held else 0
 
 
 class EtcdSets(EtcdClient):
@@ -191,7 +207,9 @@ class EtcdSets(EtcdClient):
     async def members(self, key: str) -> list[str]:
         prefix = f"{key}/"
         held = await self.read_key_range(prefix, range_end=get_prefix_range_end(prefix), keys_only=True)
-        return sorted(decode_base64(each["key"]).removeprefix(prefix) for each in held)
+        return decode_elements(
+            f"Range {prefix}", (decode_base64(each["key"]).removeprefix(prefix) for each in held)
+        )
 
 
 class EtcdLocks(EtcdClient):
@@ -199,21 +217,25 @@ class EtcdLocks(EtcdClient):
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
         super().__init__(cluster, host, config)
+        self.lease_ms = 0
         self._keys: dict[str, str] = {}
         """Maps each acquired lock to the base64-encoded key that represents this client in its queue."""
 
     async def acquire(self, lock: str, ttl_ms: int) -> int:
         now = asyncio.get_running_loop().time
         began_s = now()
-        lease = (await self.call("lease/grant", TTL=math.ceil(ttl_ms / 1000)))["ID"]
+        granted = await self.call("lease/grant", TTL=math.ceil(ttl_ms / 1000))
+        lease = require_field("LeaseGrant", granted, "ID")
+        self.lease_ms = int(granted.get("TTL", 0)) * 1000
         # Even a free lock takes several rounds of consensus, each about as slow as that of the lease.
         wait_s = LOCK_WAIT_S + LOCK_ROUNDS * (now() - began_s)
         try:
             async with asyncio.timeout(wait_s):
-                key = (await self.call("lock/lock", name=encode_base64(f"locks/{lock}"), lease=lease))["key"]
+                locked = await self.call("lock/lock", name=encode_base64(f"locks/{lock}"), lease=lease)
         except TimeoutError:
             await self.call("lease/revoke", ID=lease)
             raise DefiniteFailure("the lock was not granted in time") from None
+        key = require_field(f"Lock {lock}", locked, "key")
         # Renew the lease, so that it lasts for `ttl_ms` from the grant of the lock.
         renewal = await self.call("lease/keepalive", ID=lease)
         if "result" not in renewal:
@@ -222,7 +244,7 @@ class EtcdLocks(EtcdClient):
         if not held or int(renewal["result"].get("TTL", 0)) <= 0:
             raise DefiniteFailure("the lease expired before the lock was granted")
         self._keys[lock] = key
-        return int(held[0]["create_revision"])
+        return int(require_field(f"Range {decode_base64(key)}", held[0], "create_revision"))
 
     async def release(self, lock: str, token: int) -> None:
         await self.call("lock/unlock", key=self._get_key(lock))
@@ -254,11 +276,13 @@ class EtcdWatches(EtcdClient):
     async def put(self, key: str, value: Any) -> int:
         encoded = encode_base64(json.dumps(value))
         answer = await self.call("kv/put", key=encode_base64(self.prefix + key), value=encoded)
-        return int(answer["header"]["revision"])
+        return int(require_field(f"Put {key}", answer, "header", "revision"))
 
     async def delete(self, key: str) -> int | None:
         answer = await self.call("kv/deleterange", key=encode_base64(self.prefix + key))
-        return int(answer["header"]["revision"]) if int(answer.get("deleted", 0)) else None
+        if not int(answer.get("deleted", 0)):
+            return None
+        return int(require_field(f"DeleteRange {key}", answer, "header", "revision"))
 
     async def watch(self, start: int) -> AsyncGenerator[WatchEvent | Progress, None]:
         keys = {"key": encode_base64(self.prefix), "range_end": get_prefix_range_end(self.prefix)}
@@ -292,11 +316,13 @@ def parse_watch_response(response: Mapping[str, Any]) -> list[WatchEvent] | list
         return [Progress(revision)] if revision else []
     return [
         WatchEvent(
-            int(event["kv"]["mod_revision"]),
-            decode_base64(event["kv"]["key"]).removeprefix(WATCHED_PREFIX),
+            int(require_field("Watch", event, "kv", "mod_revision")),
+            decode_text("Watch", decode_base64(require_field("Watch", event, "kv", "key"))).removeprefix(
+                WATCHED_PREFIX
+            ),
             None
             if event.get("type") == "DELETE"
-            else decode_value(decode_base64(event["kv"].get("value", ""))),
+            else decode_value("Watch", decode_base64(event["kv"].get("value", "")), keep_text=True),
         )
         for event in response.get("events", ())
     ]

@@ -14,6 +14,9 @@ import msgspec
 
 from ....harness.api.capabilities import DefiniteFailure
 from ....harness.api.node import Address
+from ..values import (
+    decode_value,
+)
 from .http_connection import HttpConnection
 
 DEFINITE_ERRORS = ("etcdserver: too many requests", "etcdserver: rpc not supported for learner")
@@ -47,7 +50,11 @@ class Gateway:
                 connection = await self._take_connection()
                 try:
                     await _post(connection, method, msgspec.json.encode(request))
-                    return msgspec.json.decode(await connection.read_body())
+                    body = await connection.read_body()
+                    # The gateway can append an error to the response of a streaming method.
+                    if method != "lease/keepalive":
+                        return decode_value(f"{method} {request}", body)
+                    return msgspec.json.decode(body)
                 finally:
                     self._keep_or_close(connection)
 
@@ -106,7 +113,7 @@ class Gateway:
 
 
 @contextlib.contextmanager
-def translate_errors(timeout_s: float, decode_error: type[Exception] = msgspec.DecodeError) -> Iterator[None]:
+def translate_errors(timeout_s: float) -> Iterator[None]:
     """Raise `ConnectionError` for a timeout, a network error or a response that cannot be decoded."""
     try:
         yield
@@ -114,7 +121,7 @@ def translate_errors(timeout_s: float, decode_error: type[Exception] = msgspec.D
         raise ConnectionError(f"no response within {timeout_s:g} s") from None
     except ConnectionError:
         raise
-    except (OSError, decode_error) as error:
+    except (OSError, msgspec.DecodeError) as error:
         raise ConnectionError(_format_error(error)) from None
 
 
@@ -130,11 +137,11 @@ async def _post(connection: HttpConnection, method: str, body: bytes) -> None:
 
 
 def encode_base64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
+    return base64.b64encode(text.encode(errors="surrogateescape")).decode()
 
 
 def decode_base64(text: str) -> str:
-    return base64.b64decode(text).decode()
+    return base64.b64decode(text).decode(errors="surrogateescape")
 
 
 def get_prefix_range_end(prefix: str) -> str:

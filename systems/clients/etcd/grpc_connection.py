@@ -16,6 +16,8 @@ from urllib.parse import unquote
 
 import hpack
 
+from ....harness.api.client_reports import report_reply
+
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 FRAME_HEADER = struct.Struct(">IBI")
 """The length (24 bits) and the type (8 bits) of a frame, its flags, and its stream."""
@@ -67,6 +69,7 @@ class GrpcConnection(asyncio.Protocol):
         self._ping: tuple[float, bytes] | None = None
         """When to acknowledge the latest ping, and its payload."""
         self._connection_window = self._initial_window = self._stream_window = DEFAULT_WINDOW
+        self._method = ""
         self._stream = -1
         self._unsent = self._header_block = b""
         self._headers: dict[str, str] = {}
@@ -84,6 +87,7 @@ class GrpcConnection(asyncio.Protocol):
         """Send an encoded request to a method such as `/package.Service/Method`. Return a future for the
         encoded response, which fails with `ConnectionError`.
         """
+        self._method = method
         self._stream += 2
         self._stream_window = self._initial_window
         self._has_stream_ended = False
@@ -175,12 +179,12 @@ class GrpcConnection(asyncio.Protocol):
         if self._has_stream_ended:
             self._finish_call(self._parse_response())
 
-    def _parse_response(self) -> bytes | GrpcError:
+    def _parse_response(self) -> bytes | ConnectionError:
         if (status := self._headers.get("grpc-status")) != "0":
             return GrpcError(f"gRPC status {status}: {unquote(self._headers.get('grpc-message', ''))}")
         body = b"".join(self._body)
-        if MESSAGE_HEADER.unpack_from(body) != (False, len(body) - MESSAGE_HEADER.size):
-            raise ValueError("expected one uncompressed message")
+        if not body.startswith(MESSAGE_HEADER.pack(False, max(0, len(body) - MESSAGE_HEADER.size))):
+            return report_reply(self._method, body, "wrong-type")  # It is not one uncompressed message.
         return body[MESSAGE_HEADER.size :]
 
     def _finish_call(self, outcome: bytes | ConnectionError) -> None:

@@ -15,6 +15,7 @@ from grpclib.const import Cardinality
 from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
 from h2.exceptions import H2Error
 
+from ....harness.api.client_reports import report_reply
 from ....harness.api.node import Address
 from .gateway import translate_errors
 from .kv_service import MESSAGES, KvService
@@ -55,7 +56,7 @@ class GrpcGateway:
         service, name = METHODS[method]
         types = MESSAGES[f"{name}Request"], MESSAGES[f"{name}Response"]
         try:
-            with translate_errors(self._timeout_s, DecodeError), closing(Channel(*self._address)) as channel:
+            with translate_errors(self._timeout_s), closing(Channel(*self._address)) as channel:
                 async with channel.request(f"/{service}/{name}", Cardinality.STREAM_STREAM, *types) as stream:
                     async with asyncio.timeout(self._timeout_s):
                         for request in requests:
@@ -65,6 +66,8 @@ class GrpcGateway:
                         yield _to_json(response)
                         response = await stream.recv_message()
                     await stream.end()
+        except DecodeError as error:
+            raise report_reply(f"{name} {requests}", error, "undecodable") from None
         except (GRPCError, ProtocolError, StreamTerminatedError, H2Error, AssertionError) as error:
             # grpclib asserts that a stream does not end within a message.
             raise ConnectionError(f"{name}: {error}") from None

@@ -12,10 +12,13 @@ from collections.abc import AsyncGenerator
 from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure, Read
-from ..values import decode_value
+from ..values import (
+    decode_value,
+)
 from .client import EtcdClient, before_write
 from .gateway import decode_base64, encode_base64
 from .grpc_gateway import GrpcGateway
+from .replies import require_field
 
 DIRECTORY = "/registry/chaos/"
 CONFLICT = "the key's revision changed between the read and the write"
@@ -48,7 +51,7 @@ class KubernetesGateway(GrpcGateway):
             held = (await super().call("kv/range", key=key)).get("kvs")
         if not held and "request_delete_range" in change:
             raise DefiniteFailure("there is no key to delete")
-        response = await self._commit(key, int(held[0]["mod_revision"]) if held else 0, change)
+        response = await self._commit(key, _get_revision(decode_base64(key), held[0]) if held else 0, change)
         if not response.get("succeeded"):
             raise DefiniteFailure(CONFLICT)
         return response
@@ -68,7 +71,9 @@ class KubernetesKeyValue(EtcdClient):
 
     async def get(self, key: str) -> Read:
         held = await self.read_key_range(key)
-        return Read(_decode(held[0]), int(held[0]["mod_revision"])) if held else Read(None)
+        return (
+            Read(_decode(key, held[0], keep_text=True), _get_revision(key, held[0])) if held else Read(None)
+        )
 
     async def put(self, key: str, value: Any) -> int | None:
         response = await self.call("kv/put", key=encode_base64(key), value=encode_base64(json.dumps(value)))
@@ -80,15 +85,19 @@ class KubernetesKeyValue(EtcdClient):
     async def compare_and_set(self, key: str, old: Any, new: Any) -> bool:
         with before_write():
             held = next(iter(await self.read_key_range(key)), None)
-        if (_decode(held) if held else None) != old:
+        if (_decode(key, held) if held else None) != old:
             return False
         if not await self.put_if_unchanged(key, held, json.dumps(new)):
             raise DefiniteFailure(CONFLICT)
         return True
 
 
-def _decode(held: Any) -> Any:
-    return decode_value(decode_base64(held.get("value", "")))
+def _decode(key: str, held: Any, *, keep_text: bool = False) -> Any:
+    return decode_value(f"Range {key}", decode_base64(held.get("value", "")), keep_text=keep_text)
+
+
+def _get_revision(key: str, held: Any) -> int:
+    return int(require_field(f"Range {key}", held, "mod_revision"))
 
 
 def _move_keys(message: Any, source: str, target: str) -> Any:

@@ -11,6 +11,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
 
 from ....harness.api.capabilities import DefiniteFailure
+from ....harness.api.client_reports import report_reply
 from ....harness.api.node import Address
 from .gateway import DEFINITE_ERRORS, translate_errors
 from .grpc_connection import GrpcConnection, GrpcError
@@ -61,7 +62,7 @@ SCHEMA: dict[str, dict[str, tuple[int, str]]] = {
     "StatusRequest": {},
     "StatusResponse": {"header": (1, "ResponseHeader"), "leader": (4, "uint64")},
     "LeaseGrantRequest": {"TTL": (1, "int64")},
-    "LeaseGrantResponse": {"ID": (2, "int64")},
+    "LeaseGrantResponse": {"ID": (2, "int64"), "TTL": (3, "int64")},
     "LeaseRevokeRequest": {"ID": (1, "int64")},
     "LeaseRevokeResponse": {},
     "LeaseKeepAliveRequest": {"ID": (1, "int64")},
@@ -136,7 +137,7 @@ class KvService:
     async def send(self, service: str, method: str, request: Any) -> Any:
         """Like `call`, for a message and the full name of any service."""
         encoded = request.SerializeToString()
-        with translate_errors(self._timeout_s, DecodeError):
+        with translate_errors(self._timeout_s):
             async with asyncio.timeout(self._timeout_s):
                 connection = await self._take_connection()
                 try:
@@ -150,7 +151,10 @@ class KvService:
                     raise
             await self.close()
             self._idle = connection
+        try:
             return MESSAGES[f"{method}Response"].FromString(response)
+        except DecodeError:
+            raise report_reply(" ".join(f"{method} {request}".split()), response, "undecodable") from None
 
     async def close(self) -> None:
         idle = self._idle

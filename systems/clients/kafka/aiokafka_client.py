@@ -34,6 +34,7 @@ from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
 from .producer import AiokafkaProducer
 from .rebootstrap import add_rebootstrap
+from .replies import report_impossible_replies
 from .settings import AIOKAFKA_PLAIN, CLIENT_SETTINGS, CONSUMER_PROTOCOL, DETECT_TRUNCATION
 
 CREATE_TOPIC_TIMEOUT_S = 60.0
@@ -57,6 +58,7 @@ class AiokafkaLog:
         make_broker_order_deterministic()
         add_metadata_backoff()
         install_codecs()
+        report_impossible_replies()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
         self._brokers = brokers
         self._host = host

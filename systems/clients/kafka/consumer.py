@@ -13,6 +13,7 @@ from aiokafka.structs import OffsetAndMetadata
 from aiokafka.structs import TopicPartition as LibraryPartition
 
 from ....harness.api.capabilities import CorruptRecord, EndOffset, Record, TopicPartition
+from ....harness.api.client_reports import report_reply
 from ....harness.api.log_records import strip_padding
 from .assignors import create_assignors
 from .consumer_membership import ConsumerMembership
@@ -126,6 +127,8 @@ class AiokafkaConsumer:
                 # max.poll.interval.ms.
                 self._consumer._subscription._fetch_count = 0
             except CorruptRecordException as error:
+                request = f"Fetch {', '.join(map(str, self.assignment()))}"
+                report_reply(request, error, "checksum", is_recorded=True)
                 raise CorruptRecord(*error.args) from error
         if found:
             self._polled = self.membership

@@ -11,6 +11,7 @@ import aiomysql
 from pymysql.constants import ER
 
 from ..sql.database import Database, Dialect, convert_placeholders
+from ..values import CODEC_ERRORS, report_codec_error
 from . import APPEND, WRITE
 
 CONNECT_S = 2.0
@@ -66,7 +67,14 @@ class MySqlConnection:
 
     async def _run(self, statement: str, parameters: Sequence[str]) -> Any:
         cursor = _QuietCursor(self._connection)
-        await cursor.execute(convert_placeholders(statement, "format"), parameters or None)
+        query = cursor.mogrify(convert_placeholders(statement, "format"), parameters or None)
+        try:
+            await cursor.execute(query)
+        except ERRORS:
+            raise
+        except CODEC_ERRORS as error:  # aiomysql parses only complete packets.
+            self.close()
+            raise report_codec_error(query, error) from None
         return cursor
 
 

@@ -7,7 +7,8 @@ from typing import Any
 
 import asyncpg
 
-from ..sql.database import ITEMS, Database, Dialect, convert_placeholders
+from ..sql.database import ITEMS, Database, Dialect, convert_placeholders, quote_statement
+from ..values import report_codec_error
 from . import APPEND, WRITE
 
 READ = f"SELECT v FROM {ITEMS} WHERE k = ?"
@@ -39,7 +40,12 @@ class PostgresConnection:
         return int(changed) if changed.isdecimal() else 0
 
     async def fetch(self, statement: str, *parameters: str) -> Sequence[Sequence[Any]]:
-        rows: list[Any] = await self._connection.fetch(convert_placeholders(statement, "dollar"), *parameters)
+        try:
+            rows: list[Any] = await self._connection.fetch(
+                convert_placeholders(statement, "dollar"), *parameters
+            )
+        except UnicodeDecodeError as error:
+            raise report_codec_error(quote_statement(statement, parameters), error) from None
         return rows
 
     async def commit(self) -> None:

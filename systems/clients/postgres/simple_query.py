@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-import struct
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
@@ -17,10 +16,16 @@ import pg8000.native
 
 from ....harness.adapters.single_file.threads import DedicatedThread
 from ..sql.database import Database
+from ..values import (
+    CODEC_ERRORS,
+    report_codec_error,
+)
 
 CONNECT_S = 5.0
 ABORTED = ("40001", "40P01", "23")
 """The SQLSTATE of a serialization failure and of a deadlock, and the class of violated constraints."""
+EXPIRED = "expired"
+"""YugabyteDB also sends 40001 for a transaction that it no longer knows, which proves no rollback."""
 
 
 class QueryError(Exception):
@@ -31,7 +36,9 @@ class QueryError(Exception):
 
 DRIVER = Database(
     errors=(QueryError,),
-    is_aborted=lambda error: isinstance(error, QueryError) and error.state.startswith(ABORTED),
+    is_aborted=lambda error: (
+        isinstance(error, QueryError) and error.state.startswith(ABORTED) and EXPIRED not in str(error)
+    ),
 )
 
 
@@ -64,7 +71,7 @@ class SimpleConnection:
         query, *rest = statement.split("?")
         for parameter, text in zip(parameters, rest, strict=True):
             query += pg8000.native.literal(parameter) + text
-        return await self._call(self._connection.run, query) or ()
+        return await self._call(self._connection.run, query, request=query) or ()
 
     async def commit(self) -> None:
         await self.execute("COMMIT")
@@ -78,12 +85,16 @@ class SimpleConnection:
         self._socket.close()
         self._thread.stop()
 
-    async def _call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+    async def _call(self, function: Callable[..., Any], *arguments: Any, request: str = "") -> Any:
+        is_open = self._socket.fileno() >= 0
         try:
             return await self._thread.call(function, *arguments)
         except pg8000.native.DatabaseError as error:
             fields = error.args[0]
             raise QueryError(" ".join(fields.get("M", "").split()), fields.get("C", "")) from None
-        except (pg8000.native.Error, LookupError, ValueError, struct.error) as error:
+        except (pg8000.native.Error, *CODEC_ERRORS) as error:
             self.close()  # The rest of this response could be mistaken for the next one.
+            # pg8000 raises its own error if the connection ends, and parses only complete messages.
+            if request and is_open and isinstance(error, CODEC_ERRORS):
+                raise report_codec_error(request, error) from None
             raise QueryError(f"{type(error).__name__}: {error}") from None

@@ -8,10 +8,13 @@ from typing import Any
 from msgspec import json
 
 from ....harness.api.capabilities import DefiniteFailure, MicroOperation
-from ..values import decode_value
+from ..values import (
+    decode_text,
+    decode_value,
+)
 from .commands import CounterCommands, KeyValueCommands, SetCommands, decode_register, require_list
-from .connection import RedisConnection
-from .replies import Command, prepare, require_acknowledgement, send
+from .connection import Command, RedisConnection, quote
+from .replies import is_error, prepare, reject, require_acknowledgement, send
 from .routing import DirectClient
 
 ONE_SLOT = "{txn}"
@@ -25,7 +28,7 @@ class DirectKeyValue(DirectClient, KeyValueCommands):
         async def swap(connection: RedisConnection) -> bool:
             await prepare(connection, ("WATCH", key))
             held = await prepare(_require_open(connection), ("GET", key))
-            if decode_register(held) != old:
+            if decode_register(key, held) != old:
                 await prepare(connection, ("UNWATCH",))
                 return False
             await _execute(_require_open(connection), [("SET", key, json.encode(new))], is_watching=True)
@@ -53,7 +56,7 @@ class DirectTransactions(DirectClient):
         done = []
         for (f, key, value), step in zip(operations, steps, strict=True):
             *_, reply = (next(replies) for _ in step)
-            done.append((f, key, _decode_list(require_list("LRANGE", reply)) if f == "r" else value))
+            done.append((f, key, _decode_list(quote(step[-1]), reply) if f == "r" else value))
         return done
 
 
@@ -65,10 +68,11 @@ def _translate(f: str, key: str, value: Any) -> list[Command]:
     return [("DEL", key), ("RPUSH", key, REGISTER.encode() + json.encode(value))]
 
 
-def _decode_list(elements: Sequence[str]) -> Any:
+def _decode_list(request: str, reply: Any) -> Any:
+    elements = [decode_text(request, each) for each in require_list(request, reply)]
     if not elements:
         return None
-    values = [decode_value(each.removeprefix(REGISTER)) for each in elements]
+    values = [decode_value(request, each.removeprefix(REGISTER), keep_text=True) for each in elements]
     return values[0] if len(elements) == 1 and elements[0].startswith(REGISTER) else values
 
 
@@ -80,17 +84,21 @@ async def _execute(
     for command in commands:
         if (reply := await prepare(_require_open(connection), command)) != "QUEUED":
             await connection.close()
-            raise ConnectionError(f"{command[0]!s} after MULTI returned {reply!r} instead of QUEUED")
+            raise reject(f"MULTI; {quote(command)}", reply)
     try:
         replies = await send(_require_open(connection), ("EXEC",), writes=True)
     except (DefiniteFailure, OSError):
         await connection.close()  # The server may have left the transaction open.
         raise
+    if replies == [] and is_watching:  # Some servers report a conflict so, but Redis does not define it.
+        raise ConnectionError("EXEC returned []")
     if replies is None and is_watching:
         raise DefiniteFailure("EXEC: the transaction was aborted by a conflict")
-    is_complete = isinstance(replies, list) and len(replies) == len(commands)
-    if not is_complete or any(isinstance(each, Exception) for each in replies):
+    # Some servers abort any transaction with nil, or end its replies at the first error.
+    if replies is None or (isinstance(replies, list) and any(map(is_error, replies))):
         raise ConnectionError(f"EXEC returned {replies!r}")
+    if not isinstance(replies, list) or len(replies) != len(commands):
+        raise reject(f"MULTI; {'; '.join(map(quote, commands))}; EXEC", replies)
     for command, reply in zip(commands, replies, strict=True):
         if command[0] != "LRANGE":
             require_acknowledgement(command, reply)

@@ -8,18 +8,25 @@ from typing import Any
 from msgspec import json
 
 from ....harness.api.capabilities import Read
-from ..values import decode_value
+from ..values import (
+    decode_elements,
+    decode_number,
+    decode_value,
+)
+from .replies import is_error, reject
 
 
-def decode_register(reply: Any) -> Any:
+def decode_register(key: str, reply: Any, *, keep_text: bool = False) -> Any:
     """Decode a reply to GET. No value is empty, and some servers reply with an empty string for nil."""
-    return None if reply in (None, "") else decode_value(str(reply))
+    if reply in (None, ""):
+        return None
+    return reply if type(reply) is int else decode_value(f"GET {key}", reply, keep_text=keep_text)
 
 
-def require_list(command: str, reply: Any) -> list[str]:
+def require_list(request: str, reply: Any) -> list[Any]:
     if not isinstance(reply, list | None):
-        raise ConnectionError(f"{command} returned {reply!r}")
-    return [str(each) for each in reply or ()]
+        raise reject(request, reply)
+    return [str(each) if type(each) is int else each for each in reply or ()]
 
 
 class Commands(ABC):
@@ -32,7 +39,7 @@ class Commands(ABC):
 
 class KeyValueCommands(Commands):
     async def get(self, key: str) -> Read:
-        return Read(decode_register(await self.read("GET", key)))
+        return Read(decode_register(key, await self.read("GET", key), keep_text=True))
 
     async def put(self, key: str, value: Any) -> Any:
         await self.write("SET", key, json.encode(value))
@@ -46,7 +53,9 @@ class CounterCommands(Commands):
         await self.write("INCRBY", key, delta)
 
     async def value(self, key: str) -> int:
-        return int(await self.read("GET", key) or 0)
+        if is_error(reply := await self.read("GET", key)):
+            raise reject(f"GET {key}", reply)
+        return 0 if reply in (None, "") else decode_number(f"GET {key}", reply)
 
 
 class SetCommands(Commands):
@@ -57,4 +66,5 @@ class SetCommands(Commands):
         await self.write("SREM", key, element)
 
     async def members(self, key: str) -> list[str]:
-        return sorted(require_list("SMEMBERS", await self.read("SMEMBERS", key)))
+        request = f"SMEMBERS {key}"
+        return decode_elements(request, require_list(request, await self.read("SMEMBERS", key)))

@@ -7,13 +7,18 @@ sends it once, and needs a fraction of the CPU time.
 from __future__ import annotations
 
 import asyncio
+import re
 from typing import Any, cast
 
 import hiredis
 
 from ....harness.api.capabilities import DefiniteFailure
+from ....harness.api.client_reports import Defect, report_reply
 from ....harness.api.node import Address
 
+Command = tuple[str | bytes | int, ...]
+OPTIONAL_COMMANDS = ("PING", "AUTH", "ROLE", "INFO")
+"""A server need not know these commands, so no reply to them is impossible."""
 DEFINITE_ERRORS = ("LOADING", "MASTERDOWN", "OOM", "READONLY")
 """The codes of error replies that mean that the command was not executed because of the server's state."""
 DEFINITE_ERROR_PREFIXES = (*(f"{code} " for code in DEFINITE_ERRORS), "NOREPLICAS", "MISCONF")
@@ -22,6 +27,10 @@ DEFINITE_ERROR_PREFIXES = (*(f"{code} " for code in DEFINITE_ERRORS), "NOREPLICA
 
 class ErrorReply(ConnectionError):
     """An error reply that does not show whether the command was executed."""
+
+
+def quote(command: Command) -> str:
+    return " ".join(word.decode() if isinstance(word, bytes) else str(word) for word in command)
 
 
 class RedisConnection:
@@ -54,7 +63,7 @@ class RedisConnection:
         if protocol is None or protocol.closed:
             protocol = self._protocol = await self._connect(greet)
         try:
-            reply = await protocol.send(hiredis.pack_command(words))  # type: ignore[arg-type]
+            reply = await protocol.send(words)
         except BaseException:
             # A late reply must not be taken for the reply to the next command.
             protocol.close()
@@ -74,7 +83,7 @@ class RedisConnection:
             try:
                 # A proxy accepts connections even if the server is unreachable. Without this round trip,
                 # every write during an outage would have an unknown outcome.
-                reply = await protocol.send(hiredis.pack_command(self._greeting))  # type: ignore[arg-type]
+                reply = await protocol.send(self._greeting)
                 if isinstance(reply, hiredis.ReplyError) and self._greeting[0] == "AUTH":
                     raise ConnectionError(str(reply))
             except BaseException:
@@ -100,7 +109,8 @@ class _RedisProtocol(asyncio.Protocol):
     def __init__(self, timeout_s: float) -> None:
         self._timeout_s = timeout_s
         self._loop = asyncio.get_running_loop()
-        self._reader = hiredis.Reader(encoding="utf-8")
+        self._reader = hiredis.Reader(encoding="utf-8", errors="surrogateescape")
+        self._command: Command = ("PING",)
         self._reply: asyncio.Future[Any] | None = None
         self._sent_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
@@ -109,35 +119,43 @@ class _RedisProtocol(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
 
-    def send(self, command: bytes) -> asyncio.Future[Any]:
+    def send(self, command: Command) -> asyncio.Future[Any]:
         if self.closed or self._transport.is_closing():
             raise ConnectionError("the server closed the connection")
         reply = self._reply = self._loop.create_future()
         self._sent_at = self._loop.time()
         if self._timer is None:
             self._timer = self._loop.call_later(self._timeout_s, self._check_timeout)
-        self._transport.write(command)
+        self._command = command
+        self._transport.write(hiredis.pack_command(command))  # type: ignore[arg-type]
         return reply
 
     def data_received(self, data: bytes) -> None:
         self._reader.feed(data)
         try:
             value = self._reader.gets()
-        except (hiredis.ProtocolError, UnicodeDecodeError) as error:
-            self.close(f"invalid reply: {error}")
+        except hiredis.ProtocolError:
+            self._reject(data, "undecodable")
             return
         if value is False:
             return
-        if self._reader.has_data():
+        if self._reply is None or self._reader.has_data():
             # The second reply would be taken for that of the next command.
-            self.close(f"the server sent another reply after {value!r}")
+            self._reject(data, "wrong-key")
             return
         reply = self._reply
         self._reply = None
-        if reply is None or reply.done():
+        if reply.done():
             self.close()
         else:
             reply.set_result(value)
+
+    def _reject(self, data: bytes, defect: Defect) -> None:
+        # A server may send an error at any time, for example before it shuts down.
+        has_error = re.search(rb"(^|\n)-[A-Za-z]", data)
+        if self._command[0] not in OPTIONAL_COMMANDS and not has_error:
+            report_reply(quote(self._command), data, defect)
+        self.close(f"unexpected reply {data!r:.100}")
 
     def _check_timeout(self) -> None:
         self._timer = None

@@ -6,14 +6,16 @@ import re
 from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure
-from .connection import ErrorReply, RedisConnection
+from ....harness.api.client_reports import report_reply
+from .connection import Command, ErrorReply, RedisConnection, quote
 
-Command = tuple[str | bytes | int, ...]
 REJECTIONS = ("LOADING ", "READONLY ", "EXECABORT ")
 """The errors that prove that a command was not executed. Redis has more, but a server that forwards or
 replicates a write before it replies can have reason to send those, such as NOREPLICAS, afterwards.
 """
 REDIRECTS = ("MOVED ", "ASK ", "REDIRECT ")
+_ERROR_TEXT = re.compile(r"(?!(OK|PONG|QUEUED)$)([A-Z]{3,}$|[-(]?[A-Za-z]{2}\S* )")
+"""An error code or a phrase. Some servers send errors as plain text."""
 _ADDRESS = re.compile(r"([\w.-]+):(\d+)\b")
 
 
@@ -44,10 +46,23 @@ async def write(connection: RedisConnection, command: Command) -> Any:
 
 
 def require_acknowledgement(command: Command, reply: Any) -> None:
-    """Raise `ConnectionError` unless the reply is OK or a count. Some servers send errors as plain text."""
+    """Raise `ConnectionError` unless the reply is OK or a count."""
+    if command[0] == "SET" and reply == 0:  # Some servers reply with 1 for success.
+        raise ConnectionError("SET returned 0")
     expected = "OK|1" if command[0] == "SET" else r"OK|-?\d+"
     if not re.fullmatch(expected, str(reply), re.IGNORECASE):
-        raise ConnectionError(f"{command[0]!s} returned {reply!r}")
+        raise reject(quote(command), reply)
+
+
+def reject(request: str, reply: Any) -> ConnectionError:
+    """Return the exception for a reply of the wrong type, and report the reply unless it is an error."""
+    if is_error(reply):
+        return ConnectionError(f"{request} returned {reply!r}")
+    return report_reply(request, reply, "wrong-type")
+
+
+def is_error(reply: Any) -> bool:
+    return isinstance(reply, Exception) or (isinstance(reply, str) and bool(_ERROR_TEXT.match(reply)))
 
 
 async def prepare(connection: RedisConnection, command: Command) -> Any:

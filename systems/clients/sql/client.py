@@ -11,8 +11,17 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from ....harness.api.capabilities import DefiniteFailure, Indeterminate, MicroOperation, Transaction
+from ....harness.api.client_reports import report_reply
 from ....harness.api.errors import UserError
-from .database import ELEMENTS, ITEMS, Connect, Connection, Database, Dialect
+from ..values import (
+    decode_elements,
+    decode_row,
+    decode_rows,
+    decode_text,
+    decode_value,
+    decoding,
+)
+from .database import ELEMENTS, ITEMS, Connect, Connection, Database, Dialect, quote_statement
 
 T = TypeVar("T")
 CAPABILITIES = frozenset({"transactions", "interactive-transactions", "sets"})
@@ -74,7 +83,8 @@ class SqlClient:
     async def members(self, key: str) -> list[str]:
         statement = f"SELECT e FROM {ELEMENTS} WHERE k = ?"
         rows = await self._reader.run_transaction(ELEMENTS, lambda c: c.fetch(statement, key))
-        return sorted(row[0] for row in rows)
+        request = quote_statement(statement, [key])
+        return decode_elements(request, (row[0] for row in decode_rows(request, rows, 1)))
 
     async def close(self) -> None:
         self.disconnect()
@@ -200,12 +210,22 @@ class _OpenTransaction:
         return (f, key, argument)
 
     async def read(self, key: str) -> Any:
-        rows = await self._connection.fetch(self._dialect.read, key)
-        return _decode_value(rows[0][0]) if rows else None
+        request = quote_statement(self._dialect.read, [key])
+        row = decode_row(request, await self._connection.fetch(self._dialect.read, key))
+        return None if row is None else _decode_item(request, row[0])
 
     async def read_many(self, keys: Sequence[str]) -> dict[str, Any]:
         statement = f"SELECT k, v FROM {ITEMS} WHERE k IN ({', '.join('?' * len(keys))})"
-        return {key: _decode_value(text) for key, text in await self._connection.fetch(statement, *keys)}
+        request = quote_statement(statement, keys)
+        values, wanted = {}, set(keys)
+        rows = decode_rows(request, await self._connection.fetch(statement, *keys), 2)
+        for name, stored in rows:
+            if (key := decode_text(request, name)) not in wanted:
+                raise report_reply(request, (key, stored), "wrong-key")
+            if key in values:
+                raise report_reply(request, [row for row in rows if row[0] == name], "duplicate-row")
+            values[key] = _decode_item(request, stored)
+        return values
 
     async def write(self, key: str, value: Any) -> None:
         await self._upsert(self._dialect.write, "?", key, json.dumps(value))
@@ -225,5 +245,8 @@ class _OpenTransaction:
             await self._connection.execute(f"INSERT INTO {ITEMS} (k, v) VALUES (?, ?)", key, text)
 
 
-def _decode_value(text: str) -> Any:
-    return json.loads(f"[{text[1:]}]" if text.startswith(",") else text)
+def _decode_item(request: str, stored: object) -> Any:
+    if not (text := decode_text(request, stored)).startswith(","):
+        return decode_value(request, text)
+    with decoding(request, text):
+        return json.loads(f"[{text[1:]}]")

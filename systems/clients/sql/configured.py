@@ -53,7 +53,9 @@ class ConfiguredConnection:
         with self._translate_errors(statement):
             rows = await self._connection.fetch(statement, *parameters)
         # Some servers describe every column as binary.
-        return [[v.decode(errors="replace") if isinstance(v, bytes) else v for v in row] for row in rows]
+        return [
+            [v.decode(errors="surrogateescape") if isinstance(v, bytes) else v for v in row] for row in rows
+        ]
 
     async def commit(self) -> None:
         with self._translate_errors("COMMIT"):

@@ -90,6 +90,12 @@ class Database(msgspec.Struct, frozen=True, kw_only=True):
     """
 
 
+def quote_statement(statement: str, parameters: Sequence[str]) -> str:
+    """Return a statement with its parameters, for a message."""
+    first, *rest = statement.split("?")
+    return first + "".join(f"{value!r}{text}" for value, text in zip(parameters, rest, strict=False))
+
+
 @lru_cache(maxsize=256)
 def convert_placeholders(statement: str, style: str) -> str:
     """Replace each `?` in a statement with the placeholder of a parameter style in `PLACEHOLDERS`."""

@@ -29,16 +29,23 @@ from kazoo.protocol.serialization import (
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from ....harness.api.capabilities import DefiniteFailure, Read
+from ....harness.api.client_reports import report_reply
 from ....harness.api.cluster import Cluster
 from ..session import Session, get_node_addresses, get_node_names
+from ..values import (
+    decode_elements,
+    decode_value,
+    decoding,
+)
 
 DEFINITE_ERRORS = (
     zookeeper.NodeExistsError,
     zookeeper.NoNodeError,
     zookeeper.BadVersionError,
-    zookeeper.SessionExpiredError,
 )
-"""Errors that guarantee the request had no effect."""
+"""Errors that guarantee the request had no effect. A session can expire while a write is in progress."""
+NOTIFICATION = -1
+"""The `xid` of a message that the server sends unasked."""
 NOTHING = b"null"
 EPHEMERAL = 1
 MOST_TRIES = 20
@@ -51,6 +58,8 @@ class Refused(DefiniteFailure):
 class KeeperClient(Session):
     session_ms = 10_000
     """The session timeout: how long the session survives after its last request."""
+    lease_ms = 0
+    """The session timeout that the server has granted, or 0 if it is unknown."""
     barrier = "/"
     """The znode that is written before each quorum read."""
 
@@ -65,11 +74,14 @@ class KeeperClient(Session):
         self._sent = self._seen = 0
 
     async def perform_handshake(self) -> None:
-        await self._send_frame(Connect(0, self._seen, self.session_ms, 0, b"\0" * 16, False).serialize())
+        reply = await self._send_frame(
+            Connect(0, self._seen, self.session_ms, 0, b"\0" * 16, False).serialize()
+        )
+        self.lease_ms = int.from_bytes(reply[4:8])
 
     async def _send_frame(self, message: bytes) -> bytes:
         async def read_frame(reader: asyncio.StreamReader) -> bytes:
-            return await reader.readexactly(*struct.unpack("!i", await reader.readexactly(4)))
+            return await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
 
         return await self.send_request_and_read_response(
             struct.pack("!i", len(message)) + message, read_frame
@@ -88,13 +100,26 @@ class KeeperClient(Session):
             )
         except ConnectionError as lost:
             raise ConnectionError(f"{name}: {lost}") from None
-        _, self._seen, code = reply_header_struct.unpack_from(answer)
+        quoted = f"{name} {request.path}"
+        with decoding(quoted, answer):
+            xid, zxid, code = reply_header_struct.unpack_from(answer)
+        if xid != self._sent:
+            await self.switch_to_next_node()
+            if code or xid == NOTIFICATION:
+                raise ConnectionError(f"{name}: the server sent an unrelated message with the code {code}")
+            raise report_reply(f"{quoted}, xid {self._sent}", answer, "wrong-key")
+        self._seen = zxid
         if code:
+            if code not in zookeeper.EXCEPTIONS:
+                raise ConnectionError(f"{name}: error {code}")
             error = zookeeper.EXCEPTIONS[code]()
-            raise (Refused if isinstance(error, DEFINITE_ERRORS) else ConnectionError)(
-                f"{name}: {type(error).__name__}"
-            ) from error
-        return request.deserialize(answer, reply_header_struct.size)
+            is_definite = isinstance(error, DEFINITE_ERRORS) or (
+                isinstance(error, zookeeper.SessionExpiredError)
+                and isinstance(request, GetData | GetChildren)
+            )
+            raise (Refused if is_definite else ConnectionError)(f"{name}: {type(error).__name__}") from error
+        with decoding(quoted, answer[reply_header_struct.size :]):
+            return request.deserialize(answer, reply_header_struct.size)
 
     async def read(self, request: Any) -> Any:
         """Send a read request as `zookeeper.reads` specifies. Return None if the znode does not exist."""
@@ -146,8 +171,10 @@ class KeeperClient(Session):
         """
         await self.ensure_znode(path)
         for _ in range(MOST_TRIES):
-            data, stat = await self.read(GetData(path, False))
-            if not may(json.loads(data)):
+            if (held := await self.read(GetData(path, False))) is None:
+                raise report_reply(f"Create {path}; GetData {path}", "NoNode", "wrong-type")
+            data, stat = held
+            if not may(decode_value(f"GetData {path}", data)):
                 return False
             with contextlib.suppress(Refused):
                 await self.call(SetData(path, json.dumps(new).encode(), stat.version))
@@ -160,7 +187,9 @@ class KeeperKeyValue(KeeperClient):
 
     async def get(self, key: str) -> Read:
         held = await self.read(GetData(f"/{key}", False))
-        return Read(json.loads(held[0]), held[1].mzxid) if held else Read(None)
+        if held is None:
+            return Read(None)
+        return Read(decode_value(f"GetData /{key}", held[0], keep_text=True), held[1].mzxid)
 
     async def put(self, key: str, value: Any) -> int:
         await self.ensure_znode(f"/{key}")
@@ -182,7 +211,7 @@ class KeeperSets(KeeperClient):
         await self.call(Delete(f"/{key}/{element}", -1))
 
     async def members(self, key: str) -> list[str]:
-        return sorted(await self.read(GetChildren(f"/{key}", False)) or ())
+        return decode_elements(f"GetChildren /{key}", await self.read(GetChildren(f"/{key}", False)) or ())
 
 
 class KeeperLocks(KeeperClient):

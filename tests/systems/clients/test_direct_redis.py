@@ -7,6 +7,7 @@ import hiredis
 import pytest
 
 from chaos_harness import DefiniteFailure
+from chaos_harness.harness.api.client_reports import ImpossibleReply
 from chaos_harness.harness.api.node import Address, NodeEvent
 from chaos_harness.harness.api.topology import Topology
 from chaos_harness.systems.clients.redis.any_server import RedisProtocol
@@ -73,7 +74,10 @@ def call(replies, method, *arguments, settings=None, times=1, capability="key-va
         ({"EXEC": None}, (ConnectionError, SWAP, "")),
         ({"EXEC": "*1\r\n-ERR timeout"}, (ConnectionError, SWAP, "")),
         ({"MULTI": None}, (DefiniteFailure, "WATCH GET MULTI", "")),
-        ({"SET": "+OK"}, (ConnectionError, "WATCH GET MULTI SET", "")),
+        ({"SET": "+OK"}, (ImpossibleReply, "WATCH GET MULTI SET", "")),
+        ({"EXEC": ":7"}, (ImpossibleReply, SWAP, "")),
+        ({"EXEC": "*1\r\n$-1"}, (ImpossibleReply, SWAP, "")),
+        ({"GET": "+x1"}, (ImpossibleReply, "WATCH GET", "")),
         ({"EXEC": "-MOVED 0 b:1"}, (True, SWAP, SWAP)),
         ({"WATCH": "-MOVED 0 b:2"}, (DefiniteFailure, "WATCH", "")),
         ({"ROLE": "*1\r\n+slave"}, (True, "", SWAP)),
@@ -90,7 +94,6 @@ def test_compare_and_set(replies, expected):
         "-CLUSTERDOWN leadership lost",
         "-NOREPLICAS",
         "+ERR failed",
-        "$-1",
         ":0",
         "+OK\r\n-ERR late",
     ],
