@@ -35,6 +35,7 @@ class Kill(Nemesis):
     )
     needs = frozenset({"kill", "pause"})
     starts_at_data = True
+    awaits_failover = True
     crashes_in_flight = True
 
     def schedule(

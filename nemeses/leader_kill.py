@@ -20,6 +20,7 @@ class LeaderKill(Nemesis):
     )
     needs = frozenset({"kill"})
     starts_at_data = True
+    awaits_failover = True
     crashes_in_flight = True
     needs_leaders = True
     included_in_any = False

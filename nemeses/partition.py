@@ -19,7 +19,7 @@ import msgspec
 
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.nemesis_settings import AT_DATA, FAILOVER, FLAPPING
+from ..harness.api.nemesis_settings import AT_DATA, FAILOVER, FAILOVER_TIMEOUT, FLAPPING
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim, Script
@@ -44,6 +44,7 @@ class Partition(Nemesis):
     )
     needs = frozenset({"partition"})
     starts_at_data = True
+    awaits_failover = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
@@ -69,7 +70,11 @@ class Partition(Nemesis):
         )
         needs_failover = config.get(FAILOVER.name) and aim.has_multiple_data_nodes and not opening
         schedule = draw()
-        if needs_failover and not any(_forces_failover(aim, fault) for fault in schedule.faults):
+        faults = schedule.faults
+        if config.get(FAILOVER_TIMEOUT.name):
+            # The first fault measures the failover. Only a leader that keeps its clients has writes to lose.
+            faults = tuple(fault for fault in faults[:1] if not fault.params.get("clients"))
+        if needs_failover and not any(_forces_failover(aim, fault) for fault in faults):
             opening.append([_isolate_from_nodes(aim)])
             return draw()
         return schedule

@@ -25,6 +25,7 @@ class Pause(Nemesis):
     )
     needs = frozenset({"pause"})
     starts_at_data = True
+    awaits_failover = True
 
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]

@@ -38,6 +38,7 @@ from .tested import (
     describe_prevented_reads,
     describe_server_failures,
     describe_signatures,
+    describe_untested_failover,
     select_reachable_situations,
     why_not_recovered,
 )
@@ -293,8 +294,10 @@ def _format_anomaly_name_with_count(group: Family) -> str:
 def _explain_verdict(verdict: str, violations: Sequence[Family], result: Mapping[str, Any]) -> str:
     if verdict == "invalid" and violations and violations[0].witnesses:
         return violations[0].witnesses[0].summary
-    if verdict == "valid" and (prevented := describe_prevented_reads(result)):
-        return f"However, {prevented}."
+    if verdict == "valid" and (
+        caveat := describe_prevented_reads(result) or describe_untested_failover(result)
+    ):
+        return f"However, {caveat}."
     return str(result.get("reason") or "") if result else "The run was never checked."
 
 

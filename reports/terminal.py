@@ -29,6 +29,7 @@ from .tested import (
     describe_prevented_reads,
     describe_server_failures,
     describe_signatures,
+    describe_untested_failover,
     select_reachable_situations,
     why_not_recovered,
 )
@@ -124,6 +125,8 @@ def _format_summary_of_valid_run(result: Mapping[str, Any], spec: Mapping[str, A
                 f"no client operation succeeded in this run of {_describe_how_much_was_tested(result, spec)}"
             )
         ]
+    if untested := describe_untested_failover(result):
+        lines[0] += f", but {replace_control_characters(untested)}"
     if unchecked := result.get("unchecked"):
         lines[0] += f"; unchecked: {replace_control_characters(str(unchecked))}"
     if remark := result.get("reason"):

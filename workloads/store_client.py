@@ -39,6 +39,11 @@ class StoreClient:
                 return str(node)
         return None
 
+    @property
+    def shard(self) -> str | None:
+        """The shard of the last operation, or None if no connection reports one."""
+        return getattr(self._connections[0], "shard", None) if self._connections else None
+
     async def open(self) -> None:
         return None
 

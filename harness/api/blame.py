@@ -26,7 +26,7 @@ from .expiry import ADVANCE_TIME
 from .fault_kind import fault_kinds, get_fault_kind
 from .guarantee import ALLOWED, BLAMED, read_names
 from .history.history import History
-from .history.ops import Op
+from .history.ops import FINAL_AT, Op
 from .permitted_anomalies import Cost, Strain
 from .results import Anomaly, Blame, UnsafeSetting
 from .wall_time import WallTime, find_absences
@@ -108,6 +108,12 @@ def assign_blame_to_anomalies(
         _list_explanations(anomaly, collect(count_earlier_faults(time)).list_costs(anomaly))
         for anomaly, time in zip_longest(found, proven_at)
     ]
+    if any(cost.is_lag for costs in choices for cost in costs):
+        settled = {op.index for op in history.ops if FINAL_AT in op.extra}
+        choices = [
+            [cost for cost in costs if not cost.is_lag or settled.isdisjoint(anomaly.ops)]
+            for anomaly, costs in zip(found, choices, strict=True)
+        ]
     # A setting that is the only explanation of an anomaly has done harm in this run, so it is the likeliest
     # cause of those that several permit.
     needed = {c[0].setting for a, c in zip(found, choices, strict=True) if len(c) == 1 and not a.allowed}

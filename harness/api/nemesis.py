@@ -42,6 +42,8 @@ class Nemesis(ABC):
     """
     crashes_in_flight: bool = False
     """True if some of its crashes get a brief cut of the node's links before them (`fault.in.flight`)."""
+    awaits_failover: bool = False
+    """True if its faults at a leader may be held until another node takes over (`failover.timeout.ms`)."""
     included_in_any: bool = True
     """Whether `--nemesis any` can choose this nemesis. Adding a candidate changes what every seed chooses,
     so bundled nemeses that are newer than the current series set this to False.

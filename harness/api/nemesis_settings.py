@@ -32,3 +32,17 @@ FAILOVER = harness(
     "If the nemesis `partition` has drawn no isolation of a leader that outlasts a failover, begin with one",
 )
 """Only an adapter with a protocol has this setting. Its failover can be so slow that a run has few faults."""
+
+FAILOVER_TIMEOUT = harness(
+    "failover.timeout.ms",
+    60_000,
+    "Maximum time for which a fault at a leader is held until another node takes over. With 0, faults end "
+    "as drawn, and no failover is expected",
+    minimum=0,
+)
+FAILOVER_REQUIRED = harness(
+    "failover.required",
+    False,
+    "Whether the verdict is `unknown` if a fault was held at a leader, and no node took over",
+)
+"""Only adapter files have these two settings, because chaos does not know their servers' timeouts."""

@@ -29,6 +29,10 @@ class Cost(msgspec.Struct, frozen=True):
     """True if the setting causes these anomalies only after a node has lost data that it had written."""
     note: str = ""
     """The meaning of `safe`, if the product itself does not accept that value."""
+    is_lag: bool = False
+    """True if the setting only exposes the lag of replicas, which cannot explain what they return once they
+    have caught up.
+    """
 
 
 class Strain(msgspec.Struct, frozen=True, kw_only=True):

@@ -39,6 +39,8 @@ class NodeInfo(msgspec.Struct, frozen=True):
     """Default numbers of additional ports, by purpose. `port` is the client port."""
     fixed_ports: tuple[str, ...] = ()
     """The purposes of the ports that no backend may renumber. That of the client port is empty."""
+    is_proxy: bool = False
+    """True for a service through which the clients connect."""
 
 
 class Topology(msgspec.Struct, frozen=True):
@@ -80,6 +82,15 @@ class Topology(msgspec.Struct, frozen=True):
     @property
     def service_names(self) -> tuple[str, ...]:
         return tuple(service.name for service in self.services)
+
+    @property
+    def proxies(self) -> tuple[str, ...]:
+        return tuple(service.name for service in self.services if service.is_proxy)
+
+    @property
+    def dependencies(self) -> tuple[str, ...]:
+        """The names of the services to which the nodes connect: all but the proxies."""
+        return tuple(service.name for service in self.services if not service.is_proxy)
 
     @property
     def servers(self) -> tuple[NodeInfo, ...]:
@@ -158,6 +169,8 @@ def get_network_links_of_nodes(
     links: list[Link] = []
     for target in targets:
         others = [*nodes, *topology.clients, *topology.service_names] if target in nodes else nodes
+        if target in topology.clients:
+            others = [*others, *topology.proxies]
         links += get_network_links_between_hosts([target], others, direction)
     return tuple(dict.fromkeys(links))
 

@@ -32,6 +32,8 @@ PROBE_HOST = "harness"
 PROBE_TIMEOUT = Scope("harness")(
     "probe.timeout.ms", 15_000, "How long to try a feature before it counts as missing", minimum=1
 )
+LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
+"""The roles that identify a leader."""
 Monitor = Callable[[], Awaitable[str | Sequence[Event] | None]]
 """Polls one node, and returns its role or new events. Raises `OSError` if the node does not respond."""
 
@@ -45,6 +47,22 @@ class Feature(msgspec.Struct, frozen=True):
     capabilities: frozenset[str]
     error: str = ""
     """The request that failed and its response, if the feature is missing."""
+
+
+class Shard(msgspec.Struct, frozen=True):
+    """The nodes that hold the same keys, as a health check has found them by writing and reading."""
+
+    nodes: tuple[str, ...]
+    leaders: tuple[str, ...] = ()
+    """The nodes that claim to lead."""
+    writers: tuple[str, ...] = ()
+    """The nodes that accepted a write."""
+    replicas: tuple[str, ...] = ()
+    """The read-only nodes at which a write arrived."""
+
+    @property
+    def name(self) -> str:
+        return "+".join(self.nodes)
 
 
 class Claim(Event, tag="claim"):
@@ -81,6 +99,10 @@ class WireProtocol(Guarantees, ABC):
     """The bundled driver with which a user can repeat a finding."""
     request_matchers: Mapping[str, RequestMatcher] = {}
     error_injector: ErrorInjector | None = None
+    replica_reads: Mapping[str, Any] = {}
+    """The settings with which a client reads at a replica."""
+    shards: tuple[Shard, ...] = ()
+    """What the latest successful `check_health` has found. A cluster that does not divide its keys has one."""
 
     @abstractmethod
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any: ...
@@ -88,6 +110,10 @@ class WireProtocol(Guarantees, ABC):
     @abstractmethod
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
         """Return what the cluster lacks to be healthy, or an empty string. Runs on `PROBE_HOST`."""
+
+    async def is_serving(self, cluster: Cluster, config: Mapping[str, Any]) -> bool:
+        """Return True if any node accepts a write. Runs on `PROBE_HOST`."""
+        return not await self.check_health(cluster, config)
 
     @abstractmethod
     async def try_features(

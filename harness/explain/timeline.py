@@ -295,6 +295,11 @@ class _TimelineBuilder:
             for described in self._leaders
             if not leading or (isinstance(described.meaning, Holds) and described.meaning.subject in leading)
         ]
+        # The name of a shard lists its nodes. The leaders of the other shards explain nothing.
+        shards = (str(o.completion.extra.get("shard", "")) for o in operations if o.completion)
+        if replicas := self._servers.intersection("+".join(shards).split("+")):
+            # All nodes of a new cluster may claim to lead, so only the changes are reliable.
+            leaders = [each for each in leaders if each.node in replicas and each.time >= start]
         before = [described for described in leaders if described.time < start][-1:]
         meanwhile = _select_events_in_time_range(leaders, start, end)
         votes = [vote for described in meanwhile for vote in self._get_election_votes(described)]

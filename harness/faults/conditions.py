@@ -18,6 +18,7 @@ from ..api.schedule import Condition
 from ..api.selectors import parse_node_selector, resolve_selector_to_hosts
 from ..api.system import System
 from ..api.topology import Topology
+from .failovers import FailoverMeter
 from .observer import FaultObserver
 
 POLL_S = 0.05
@@ -58,6 +59,12 @@ CONDITIONS: Mapping[str, Definition] = {
         "The log `of` (default: any that serves clients) has another leader than when the latest fault "
         "started.",
         ("of",),
+    ),
+    "failover": Definition(
+        "Only in `end_when`: another node has taken over from the leader that this fault took away. Once a "
+        "failover has been measured, the wait is limited to twice its time, and a partial cut of a leader "
+        "lasts 1.25 times as long as it. After a wait has timed out, later faults do not wait.",
+        awaits_recovery=True,
     ),
     "isr-changed": Definition(
         "The log `of` (default: any that serves clients) has another in-sync set than when a fault last "
@@ -155,21 +162,24 @@ async def wait_until_healthy(site: FaultContext, timeout_s: float) -> bool:
 
 
 class ConditionWaiter:
-    """Evaluates conditions against a running cluster."""
+    """Evaluates conditions against a running cluster. `position` identifies the fault that waits."""
 
-    def __init__(self, site: FaultContext, observer: FaultObserver) -> None:
+    def __init__(
+        self, site: FaultContext, observer: FaultObserver, meter: FailoverMeter | None = None
+    ) -> None:
+        self._meter = meter
         self._site = site
         self._observer = observer
 
-    def holds_now(self, condition: Condition) -> bool:
+    def holds_now(self, condition: Condition, position: int = -1) -> bool:
         """Return True if the condition is known to hold without sending a request."""
-        test = self._build_test(condition)
+        test = self._build_test(condition, position)
         return test is not None and condition.condition != "triggered" and test()
 
-    async def wait(self, condition: Condition) -> bool:
+    async def wait(self, condition: Condition, position: int = -1) -> bool:
         """Wait until the condition holds. Return False if its deadline passes first."""
         timeout_s = condition.timeout_ms / 1000
-        test = self._build_test(condition)
+        test = self._build_test(condition, position)
         if condition.condition == "triggered":
             # If the harness has fallen behind the schedule, an earlier fault may be about to be armed.
             await asyncio.sleep(FAST_POLL_S)
@@ -202,7 +212,7 @@ class ConditionWaiter:
         finally:
             task.cancel()
 
-    def _build_test(self, condition: Condition) -> Callable[[], bool] | None:
+    def _build_test(self, condition: Condition, position: int) -> Callable[[], bool] | None:
         """Return a function that evaluates the condition, or None if that takes a health check."""
         observer = self._observer
         name = condition.condition
@@ -223,6 +233,8 @@ class ConditionWaiter:
                     return min(observer.served.values(), default=0) >= condition.count
                 case "leader-changed":
                     return observer.has_leader_changed(condition.of)
+                case "failover":
+                    return self._meter is None or self._meter.may_end(position, condition.timeout_ms)
                 case "isr-changed":
                     return observer.has_in_sync_set_changed(condition.of)
                 case "triggered":

@@ -23,11 +23,13 @@ from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import FaultKind, fault_kinds
 from ..api.history.history import HistoryWriter
 from ..api.history.ops import NEMESIS
+from ..api.nemesis_settings import FAILOVER_TIMEOUT
 from ..api.schedule import BEFORE_CRASH, Fault, Schedule
 from ..api.selectors import PAST_FUNCTIONS, list_subjects, parse_node_selector, resolve_selector_to_hosts
 from ..api.system import ClusterView, System
 from ..api.topology import PROGRAM, Link, Topology
 from .conditions import ConditionWaiter, get_selector, validate_condition
+from .failovers import FailoverMeter
 from .observer import FaultObserver, ViewWithoutPast, destroys_data
 from .pacing import Pacer
 from .tolerance import Tolerance
@@ -56,6 +58,8 @@ def validate_fault_definition(fault: Fault, topology: Topology, view: ClusterVie
     kind.check(fault.params)
     for condition in fault.conditions:
         validate_condition(condition, topology)
+    if any(each.condition == "failover" for each in fault.start_conditions):
+        raise UserError("the condition 'failover' can only end a fault: use 'leader-changed' in start_when")
     view = ViewWithoutPast(view)
     for selector in _list_selectors(fault):
         parsed = parse_node_selector(selector, topology)
@@ -152,7 +156,11 @@ class Injector:
         self.event_count = 0
         """The number of fault events in the history."""
         self.heal_count = 0
-        self._waiter = ConditionWaiter(self.site, self._observer) if self._observer else None
+        is_measured = (config or {}).get(FAILOVER_TIMEOUT.name) or any(
+            each.condition == "failover" for fault in schedule.faults for each in fault.conditions
+        )
+        self.failovers = FailoverMeter(cluster, view) if is_measured else None
+        self._waiter = ConditionWaiter(self.site, self._observer, self.failovers) if self._observer else None
         self.pacer = Pacer(schedule.faults, self._waiter)
         self.tolerance = None
         if administered is not None and config is not None:
@@ -370,6 +378,7 @@ class Injector:
         active = self._create_active_fault(position, fault)
         kind = active.kind
         what = active.start_event_value
+        self._choose_shard(fault)
         self._append_fault_event_to_history("invoke", kind.name, what)
         try:
             active.targets = await self._select_targets(active)
@@ -403,6 +412,12 @@ class Injector:
                     return cut.targets
         await self._observe_leaders(fault)
         return active.kind.select_targets(active)
+
+    def _choose_shard(self, fault: Fault) -> None:
+        """Let a view with shards move on to the next one. Faults that overlap stay at the same shard."""
+        choose = getattr(self._view, "choose_shard", None)
+        if choose and not self._active and any(role in fault.selector for role in ("leader", "followers")):
+            choose(self._writer.ops)
 
     def _report_targets(self, active: ActiveFault) -> None:
         record = getattr(self._view, "record_targets", None)  # only a view that may have to guess has it
@@ -506,6 +521,8 @@ class Injector:
     ) -> None:
         self._writer.append(NEMESIS, type, f, value=value, error=error)
         self.event_count += 1
+        if self.failovers is not None:
+            self.failovers.record_fault_event(type, f, value)
         if self._observer is None:
             return
         self._observer.record_fault_event(type, f, value)

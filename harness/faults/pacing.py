@@ -117,7 +117,7 @@ class Pacer:
                 assert self._waiter is not None, "a schedule with conditions has an observer"
                 if self.is_stopped:
                     continue
-                if self._waiter.holds_now(condition):
+                if self._waiter.holds_now(condition, position):
                     await self._delay(gate, condition)
                     continue
                 gate.is_waiting = True
@@ -146,7 +146,7 @@ class Pacer:
         began_s = self._loop.time()
         self.waits.append(wait)
         try:
-            wait.outcome = "held" if await waiter.wait(condition) else condition.otherwise
+            wait.outcome = "held" if await waiter.wait(condition, wait.fault) else condition.otherwise
         finally:
             wait.seconds = round(self._loop.time() - began_s, 3)
 

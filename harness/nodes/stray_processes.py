@@ -46,7 +46,7 @@ async def reap_orphans(own: Collection[int]) -> None:
         zombies = {pid for pid in adopted if read_process_state(pid) == "Z"}
         for pid in zombies & earlier:
             with contextlib.suppress(ChildProcessError):
-                os.waitpid(pid, os.WNOHANG)
+                os.waitpid(pid, os.WNOHANG)  # noqa: ASYNC222
 
 
 async def stop_adopted_orphan_processes(number: signal.Signals) -> None:

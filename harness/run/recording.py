@@ -9,6 +9,7 @@ import msgspec
 from ..api.failures import Failure
 from ..api.node import NodeEvent
 from ..api.scenarios import Execution
+from ..faults.failovers import Failovers
 from ..faults.pacing import Wait
 from ..faults.tolerance import ToleranceExceeded
 
@@ -106,6 +107,7 @@ class Recording(msgspec.Struct):
     history_full: bool = False
     """True if the main phase ended early, because it reached `rate.max.ops`."""
     waits: list[Wait] = msgspec.field(default_factory=list)
+    failovers: Failovers | None = None
     excess: ToleranceExceeded | None = None
     remarks: list[str] = msgspec.field(default_factory=list)
     failures: list[Failure] = msgspec.field(default_factory=list)

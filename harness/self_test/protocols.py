@@ -10,6 +10,7 @@ from ..adapters.single_file.protocol_system import ProtocolSystem
 from ..api.cluster import Cluster
 from ..api.events import Leads, get_event_kind
 from ..api.system import RoleUnknownError
+from ..api.wire_protocol import Shard
 from .base import SETTLE_S, CheckOutcome
 from .roles import UNKNOWN_LEADER
 
@@ -27,10 +28,21 @@ async def check_protocol(system: ProtocolSystem, cluster: Cluster) -> list[Check
     working = {name for each in features if not each.error for name in each.capabilities}
     found += [CheckOutcome(limit, None) for limit in system.protocol.describe_limits(working)]
     is_monitored = system.protocol.has_leaders and system.adapter.get("role") is None
-    if is_monitored and len(list_client_facing_nodes(cluster)) > 1:
+    shards = system.protocol.shards
+    if len(cluster.members) > 1:
+        found += [CheckOutcome(_describe_shard(shard, is_only=len(shards) == 1)) for shard in shards]
+    if is_monitored and len(shards) < 2 and len(list_client_facing_nodes(cluster)) > 1:
         await asyncio.sleep(SETTLE_S)  # Every node must have been polled.
         found.append(_check_leader(system, cluster))
     return found
+
+
+def _describe_shard(shard: Shard, *, is_only: bool) -> str:
+    readers = [node for node in shard.nodes if (node,) != shard.writers]
+    return (
+        f"{'' if is_only else f'shard {shard.name}: '}writes are accepted by {', '.join(shard.writers)}, "
+        f"and arrive at {', '.join(readers) or 'no other node'}"
+    )
 
 
 def _check_leader(system: ProtocolSystem, cluster: Cluster) -> CheckOutcome:

@@ -5,16 +5,26 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import DefiniteFailure, Indeterminate
 from ...harness.api.cluster import Cluster
 from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
+from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.pinning import restrict_cluster
-from ...harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Monitor, WireProtocol
+from ...harness.api.wire_protocol import (
+    LEADER_ROLES,
+    PROBE_HOST,
+    PROBE_TIMEOUT,
+    Feature,
+    Monitor,
+    Shard,
+    WireProtocol,
+)
 
 PROBE = "chaos-probe"
 REPLICA = "replica"
@@ -37,8 +47,20 @@ CLIENT_OF = {
 }
 
 
+class _UnhealthyError(Exception):
+    """Ends a health check with the reason for its failure."""
+
+
+@contextlib.contextmanager
+def _step(name: str) -> Iterator[None]:
+    try:
+        yield
+    except FAILURES as error:
+        raise _UnhealthyError(f"{name}: {str(error) or 'timed out'}") from None
+
+
 class StoreProtocol(WireProtocol):
-    """A protocol whose cluster is healthy if every node returns a value just written at one of them."""
+    """A protocol whose cluster is healthy if every node returns a value just written at another."""
 
     probed = "key-value"
     """The capability of the client that `write_probe` and `has_probe` receive."""
@@ -55,61 +77,140 @@ class StoreProtocol(WireProtocol):
     def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
         return partial(self.read_role, address, file.config)
 
+    def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
+        for name, value in self.replica_reads.items():
+            if config.get(name) == value:
+                yield Cost(name, value, "primary", (Cause.STALE_COPY,), is_lag=True)
+
     async def write_probe(self, client: Any, number: int) -> None:
         await client.put(PROBE, number)
 
     async def has_probe(self, client: Any, number: int) -> bool:
         return bool((await client.get(PROBE)).value == number)
 
+    async def find_shard(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> str | None:
+        """Return a label that the nodes with the same keys share, or None if the node serves no key itself."""
+        return ""
+
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
-        step = ""
+        roles: dict[str, str | None] = {}
+        groups: dict[str | None, list[str]] = {}
         try:
-            serving = []
             for node in cluster.members:
-                step = node
+                with _step(node):
+                    async with asyncio.timeout(HEALTH_S):
+                        roles[node] = await self.read_role(cluster.address(node, client=PROBE_HOST), config)
+                        groups.setdefault(await self.find_shard(cluster, node, config), []).append(node)
+            keyless = groups.pop(None, [])
+            shards = [await self._try_shard(cluster, nodes, roles, config) for nodes in groups.values()]
+            # A node that redirects all requests must still lead its clients to the data.
+            if (others := [node for node in keyless if roles[node] != REPLICA]) or not shards:
+                await self._try_shard(
+                    cluster, others, roles, config, helpers=shards[0].writers if shards else ()
+                )
+        except _UnhealthyError as error:
+            return str(error)
+        self.shards = tuple(shards)
+        return ""
+
+    async def _try_shard(
+        self,
+        cluster: Cluster,
+        nodes: Sequence[str],
+        roles: Mapping[str, str | None],
+        config: Mapping[str, Any],
+        helpers: Sequence[str] = (),
+    ) -> Shard:
+        """Let each node read a write from the nearest node before it that accepts one, or from `helpers`.
+
+        These pairs form a ring, so replication in only one direction does not pass.
+        """
+        serving = [node for node in nodes if roles[node] != REPLICA]
+        replicas = [node for node in nodes if roles[node] == REPLICA]
+        if not serving:
+            raise _UnhealthyError("every node is a replica")
+        errors: dict[str, str] = {}
+        writers = set()
+        # The first node writes first, so that a writable replica does not create the tables before it.
+        for place, node in enumerate((*serving[1:], serving[0], *replicas)):
+            before = [serving[(place - back) % len(serving)] for back in range(len(serving))]
+            writer, number = await self._write_anywhere(cluster, (*before, *helpers), config, errors)
+            writers.add(writer)
+            await self._await_probe(cluster, node, config, writer, number, is_replica=node in replicas)
+        if serving[0] in errors and not self.followers_reject_writes:
+            raise _UnhealthyError(f"a write: {errors[serving[0]]}")
+        return Shard(
+            nodes=tuple(nodes),
+            leaders=tuple(node for node in serving if roles[node] in LEADER_ROLES),
+            writers=tuple(node for node in serving if node in writers),
+            replicas=tuple(replicas),
+        )
+
+    async def _await_probe(
+        self,
+        cluster: Cluster,
+        node: str,
+        config: Mapping[str, Any],
+        writer: str,
+        number: int,
+        *,
+        is_replica: bool,
+    ) -> None:
+        if is_replica:
+            config = {**config, **self.replica_reads}
+            limit_s = config.get(PROBE_TIMEOUT.name, PROBE_TIMEOUT.default) / 1000
+            reading = lacking = (
+                f"the replica {node} does not show a write to {writer} (if it holds no data by design, list it "
+                f"in the adapter's `without_data`; if it lags, increase {PROBE_TIMEOUT.name})"
+            )
+        else:
+            limit_s = HEALTH_S
+            reading = f"a read at {node}"
+            lacking = (
+                f"{node} lacks a write to {writer}, so the nodes may not form one cluster "
+                f"(if {writer} is a replica, make it read-only; to test a single server, pass --nodes 1)"
+            )
+        async with self._connect(cluster, node, config) as client:
+            with _step(reading):
                 async with asyncio.timeout(HEALTH_S):
-                    if await self.read_role(cluster.address(node, client=PROBE_HOST), config) != REPLICA:
-                        serving.append(node)
-            for node in serving:
-                step = "a write"
-                writer, number = await self._write_anywhere(cluster, serving, config)
-                step = f"a read at {node}"
-                async with self._connect(cluster, node, config) as client:
-                    while not await self.has_probe(client, number):
-                        step = (
-                            f"{node} lacks a write to {writer}, so the nodes may not form one cluster "
-                            "(to test a single server, pass --nodes 1)"
-                        )
+                    has_arrived = await self.has_probe(client, number)
+            with _step(lacking):
+                async with asyncio.timeout(limit_s):
+                    while not has_arrived:
                         await asyncio.sleep(POLL_S)
-        except FAILURES as error:
-            return f"{step}: {str(error) or 'timed out'}"
-        return "" if serving else "every node is a replica"
+                        has_arrived = await self.has_probe(client, number)
+
+    async def is_serving(self, cluster: Cluster, config: Mapping[str, Any]) -> bool:
+        try:
+            await self._write_anywhere(cluster, cluster.members, config, {})
+        except _UnhealthyError:
+            return False
+        return True
 
     async def _write_anywhere(
-        self, cluster: Cluster, nodes: Sequence[str], config: Mapping[str, Any]
+        self, cluster: Cluster, nodes: Sequence[str], config: Mapping[str, Any], errors: dict[str, str]
     ) -> tuple[str, int]:
-        """Write a new number at the first node that accepts it, and return both."""
-        errors = []
-        for node in nodes:
+        """Write a new number at the first node that accepts it, and return both. The nodes that fail are
+        added to `errors`, and those already there are skipped.
+        """
+        for node in (each for each in nodes if each not in errors):
             number = next(self._numbers)
             try:
-                async with self._connect(cluster, node, config) as client:
+                async with self._connect(cluster, node, config) as client, asyncio.timeout(HEALTH_S):
                     await self.write_probe(client, number)
                 return node, number
             except FAILURES as error:
-                errors.append(f"{node}: {str(error) or 'timed out'}")
-                if not self.followers_reject_writes:
-                    break
-        raise ConnectionError("; ".join(errors))
+                errors[node] = f"{node}: {str(error) or 'timed out'}"
+        raise _UnhealthyError(f"a write: {'; '.join(sorted(errors.values()))}")
 
     @contextlib.asynccontextmanager
     async def _connect(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> AsyncIterator[Any]:
         client = self.client(self.probed, restrict_cluster(cluster, [node]), PROBE_HOST, config)
         try:
-            async with asyncio.timeout(HEALTH_S):
-                yield client
+            yield client
         finally:
-            await client.close()
+            with contextlib.suppress(*FAILURES):
+                await client.close()
 
     async def try_features(
         self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]

@@ -14,8 +14,10 @@ from typing import Any
 
 import msgspec
 
+from ...api.durations import LONGEST_FACTOR
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.failures import IntentionalExit
+from ...api.nemesis_settings import FAILOVER_REQUIRED, FAILOVER_TIMEOUT
 from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system, list_names
 from ...api.settings import Scope, Setting, Value
 from ...files.commands import expand_variables
@@ -194,7 +196,25 @@ class Adapter(msgspec.Struct, frozen=True):
         unresponsive node). Its default comes from the adapter file's `failover` variable, which is in
         seconds.
         """
-        return self.read_duration("failover", FAILOVER)
+        return (
+            FAILOVER if isinstance(self.get("failover"), bool) else self.read_duration("failover", FAILOVER)
+        )
+
+    @property
+    def failover_settings(self) -> tuple[Setting, ...]:
+        """The settings that follow from `failover`: a time or true guarantees one, and false rules it out. So
+        does `promote` without `failover`, because it implies that an operator must act.
+        """
+        given = self.get("failover")
+        duration = self.failover_duration_setting
+        is_required = bool(given) and not callable(given)
+        is_manual = given is False or (self.get("promote") is not None and not is_required)
+        limit_ms = max(int(FAILOVER_TIMEOUT.default), LONGEST_FACTOR * int(duration.default))
+        return (
+            duration,
+            msgspec.structs.replace(FAILOVER_TIMEOUT, default=0 if is_manual else limit_ms),
+            msgspec.structs.replace(FAILOVER_REQUIRED, default=is_required),
+        )
 
     def read_duration(self, name: str, setting: Setting) -> Setting:
         """Return a setting in milliseconds whose default is the file's variable `name`, in seconds."""

@@ -12,9 +12,10 @@ import msgspec
 from ...api.fault_kind import fault_kinds
 from ...api.formatting import format_seconds, join_names_as_english_list
 from ...api.history.history import History
-from ...api.history.ops import Operation
+from ...api.history.ops import FINAL_AT, Operation
 from ...api.results import Anomaly
 from ...api.schedule import BEFORE_CRASH
+from ...api.wire_protocol import Shard
 from ...histories.fault_intervals import Outage, find_fault_intervals
 
 NEMESIS_BY_EFFECT = {"stopped": "kill", "unreachable": "partition", "stalled": "pause"}
@@ -111,6 +112,20 @@ def iter_suggestions_for_next_run(
         yield f"{spared}this run tried no {' and no '.join(left)}: next, try `--nemesis {every}`"
     else:
         yield f"{spared}this run covered the fault timings of only one seed: next, try `--seeds 10`"
+
+
+def describe_idle_nodes(shards: Sequence[Shard], history: History) -> Iterator[str]:
+    """Yield a note if a shard, or a node that accepts writes, served no operation before the final reads."""
+    served = {op.extra.get("node") for op in history.ops if op.type == "ok" and FINAL_AT not in op.extra}
+    idle = [
+        node
+        for shard in shards
+        for node in (shard.nodes if served.isdisjoint(shard.nodes) else shard.writers)
+        if node not in served
+    ]
+    # Some clients name no node, or only a proxy.
+    if idle and any(served.intersection(shard.nodes) for shard in shards):
+        yield f"{join_names_as_english_list(sorted(idle))} served none of the workload's operations"
 
 
 def iter_untested_failover_hints(leader: str | None, file: str, history: History) -> Iterator[str]:

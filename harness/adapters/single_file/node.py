@@ -16,6 +16,7 @@ from ...api.events import WITHOUT_EPOCH, Event, Holds, Meaning
 from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...api.registry import is_toml_system, load
+from ...api.wire_protocol import LEADER_ROLES as LEADER_ROLES
 from ...api.wire_protocol import Monitor, WireProtocol
 from ...drivers.command import list_copies
 from ...files.first_error import WRAPPER_FAILED
@@ -28,9 +29,6 @@ from .data_directory import begin_initialization, initialize, write_config_files
 from .node_info import Node, StartingNode
 from .services import get_host_adapter
 from .threads import DedicatedThread
-
-LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
-"""The values of `role(node)` that identify a leader."""
 
 
 class RoleReported(Event, tag="state"):

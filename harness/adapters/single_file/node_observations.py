@@ -4,6 +4,8 @@ the leader.
 
 from __future__ import annotations
 
+from ...api.wire_protocol import Shard
+
 WRITES = frozenset(
     {
         "put",
@@ -38,6 +40,8 @@ class ClientObservations:
         self._handovers = 0
         self.has_led: dict[str, bool] = {}
         """For each node that has reported a role, whether it was ever the leader."""
+        self.shards: tuple[Shard, ...] = ()
+        """The layout that the protocol's latest successful health check has found."""
         self.faults_at_roles = 0
         self.guessed_faults = 0
         """How many of the faults that aimed at a role had to guess its holder."""

@@ -29,6 +29,7 @@ from . import containers
 from .adapter import PREREQUISITES
 from .client import list_client_facing_nodes
 from .commands import INIT
+from .diagnostics import describe_idle_nodes
 from .misspellings import list_misspellings
 from .system import SingleFileSystem
 from .view import ProtocolView
@@ -143,6 +144,8 @@ class ProtocolSystem(SingleFileSystem):
     ) -> Any:
         if capability not in self.borrowed:
             return super().create_pinned_client(node, capability, cluster, host, config)
+        if any(node in shard.replicas for shard in self._learned.shards):
+            config = {**config, **self.protocol.replica_reads}
         return self.protocol.client(capability, restrict_cluster(cluster, [node]), host, config)
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
@@ -156,6 +159,8 @@ class ProtocolSystem(SingleFileSystem):
         check = self.protocol.check_health(_without_helpers(cluster), self._config)
         if lacking := await cluster.client_host(PROBE_HOST).spawn(check):
             self.lacking = lacking
+        else:
+            self._learned.shards = self.protocol.shards
         return not lacking
 
     async def try_features(self, cluster: Cluster, capabilities: frozenset[str]) -> Sequence[Feature]:
@@ -203,6 +208,7 @@ class ProtocolSystem(SingleFileSystem):
             *self.protocol.describe_doubts(self._used, spec.config, history, anomalies),
             *list_misspellings(self.adapter),
             *self._describe_unknown_leader(),
+            *describe_idle_nodes(self._learned.shards, history),
             *(() if anomalies else self._describe_untested_failover(spec.system, history)),
             *containers.describe_shell_variables(self.adapter),
         )

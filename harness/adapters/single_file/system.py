@@ -18,6 +18,7 @@ from ...api.events import Leads
 from ...api.formatting import EMPTY_LOG
 from ...api.history.history import History
 from ...api.masking import REFERENCE
+from ...api.nemesis_settings import FAILOVER_TIMEOUT
 from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...api.results import Anomaly
@@ -102,7 +103,7 @@ class SingleFileSystem(ExternalSystem):
         self.admin_actions = describe_admin_actions(self.adapter)
         self.starts_in_order = self.adapter.get("start_in_order") is True
         ready = self.adapter.read_duration("ready_seconds", READY)
-        self.settings = (*self.adapter.settings, ready, self.adapter.failover_duration_setting)
+        self.settings = (*self.adapter.settings, ready, *self.adapter.failover_settings)
         declared = self.adapter.get(zero_token.NAME)
         if declared is not None and not isinstance(declared, bool):
             raise UserError(f"{path}: '{zero_token.NAME}' must be True or False, got {declared!r}")
@@ -283,6 +284,8 @@ class SingleFileSystem(ExternalSystem):
         )
 
     def _describe_untested_failover(self, file: str, history: History) -> list[str]:
+        if self._config.get(FAILOVER_TIMEOUT.name) or self.adapter.get("failover") is False:
+            return []  # The run has measured its failovers, or expects none.
         by_writes = iter_untested_failover_hints(self._learned.only_node_that_accepted_writes, file, history)
         return [*by_writes] or [*iter_unchanged_leader_hints(self._learned.has_led, file, history)]
 

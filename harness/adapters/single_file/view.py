@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from ...api.history.ops import READ_ONLY_FUNCTIONS, Op
 from ...api.node import NodeEvent
 from ...api.system import ClusterView, RoleUnknownError
 from ...api.topology import Topology
 from .containers import BESIDE
 from .node import LEADER_ROLES
 from .node_observations import ClientObservations
+
+RECENT_EVENTS = 200
+"""The number of history events that show which shards are in use."""
 
 
 class AdapterClusterView:
@@ -23,6 +27,8 @@ class AdapterClusterView:
         self._members = tuple(node.name for node in topology.nodes if node.role != BESIDE)
         self._roles: dict[str, str] = {}
         self._visits = Counter({node.name: 0 for node in topology.founders if node.role != BESIDE})
+        self._shard = ""
+        self._shard_visits: Counter[str] = Counter()
         self._has_guessed = False
         """True if the latest selection found no leader."""
 
@@ -58,13 +64,36 @@ class AdapterClusterView:
             return self._members
         if function in ("outside", "outside-isr"):
             return ()
+        nodes = self._get_replica_set(argument)
         leaders = [name for name, role in self._roles.items() if role in LEADER_ROLES]
+        leaders = [name for name in leaders if name in nodes or not self.shards]
         leader = leaders[-1] if leaders else self._learned.leader
         if leader is None:
             raise RoleUnknownError(function)
         if function == "followers":
-            return tuple(name for name in self._members if name != leader)
+            return tuple(name for name in nodes if name != leader)
         return (leader,)
+
+    @property
+    def shards(self) -> list[str]:
+        """The names of the shards, if the cluster has several."""
+        return [shard.name for shard in self._learned.shards] if len(self._learned.shards) > 1 else []
+
+    def choose_shard(self, ops: Sequence[Op]) -> None:
+        """Aim the next faults at the least visited of the shards that the workload is writing to."""
+        writes = (op for op in ops[-RECENT_EVENTS:] if op.type == "ok" and op.f not in READ_ONLY_FUNCTIONS)
+        load = Counter(op.extra.get("node") for op in writes)
+        used = {shard.name: sum(load[node] for node in shard.nodes) for shard in self._learned.shards}
+        if self.shards:
+            self._shard = min(used, key=lambda name: (not used[name], self._shard_visits[name], -used[name]))
+            self._shard_visits[self._shard] += 1
+
+    def _get_replica_set(self, argument: str) -> tuple[str, ...]:
+        """Return the nodes of the shard that `argument` names, or else of the chosen one."""
+        if not self.shards:
+            return self._members
+        nodes = {shard.name: shard.nodes for shard in self._learned.shards}
+        return nodes.get(argument) or nodes.get(self._shard) or self._learned.shards[0].nodes
 
 
 class ProtocolView(AdapterClusterView):
@@ -82,8 +111,11 @@ class ProtocolView(AdapterClusterView):
     def _select(self, function: str, argument: str) -> tuple[str, ...]:
         if self._inner is not None:
             return self._inner.select(function, argument)
-        # A server that forwards writes, or has shards, calls every node the leader.
-        is_ambiguous = len(self._roles) > 1 and LEADER_ROLES.issuperset(self._roles.values())
+        # A server that forwards writes, or accepts them anywhere, calls every node the leader.
+        if self._learned.shards:
+            is_ambiguous = any(len(shard.leaders) > 1 for shard in self._learned.shards)
+        else:
+            is_ambiguous = len(self._roles) > 1 and LEADER_ROLES.issuperset(self._roles.values())
         if is_ambiguous and function in ("leader", "followers"):
             raise RoleUnknownError(function)
         return super()._select(function, argument)

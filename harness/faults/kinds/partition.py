@@ -163,13 +163,14 @@ def get_links_cut_by_partition(
     `direction` is relative to the targets; `bridge` and `ring` always cut both directions. The `clients`
     parameter also cuts the targets off from the client hosts. A client host that is a target loses its links
     to all nodes, and so does a service. In the first three shapes, the targets also lose the services. Spares
-    are ignored.
+    are ignored. To the nodes, a proxy is a client host.
     """
     shape = params.get("shape", "isolate")
     direction = params.get("direction", "both")
     nodes = [node.name for node in topology.founders if node.name not in topology.client_names]
     servers = [name for name in targets if name in nodes]
     others = [name for name in targets if name in (*topology.client_names, *topology.service_names)]
+    clients = (*topology.proxies, *topology.client_names)
     links: list[Link] = []
     match shape:
         case "isolate":
@@ -182,7 +183,7 @@ def get_links_cut_by_partition(
             links += get_network_links_between_hosts(servers, rest, direction)
         case "sides":
             servers, rest = _split_nodes_into_two_sides(servers, nodes, rng)
-            near, far = topology.client_names[::2], topology.client_names[1::2]
+            near, far = clients[::2], clients[1::2]
             links += get_network_links_between_hosts(servers, [*rest, *far], direction)
             links += get_network_links_between_hosts(near, rest, direction)
         case "peers":
@@ -191,7 +192,7 @@ def get_links_cut_by_partition(
                 peers = [n.name for n in topology.founders if n.role == role and n.name not in servers]
                 links += get_network_links_between_hosts([target], peers, direction)
         case "clients":
-            links += get_network_links_between_hosts(servers, topology.client_names, direction)
+            links += get_network_links_between_hosts(servers, clients, direction)
         case "bridge":
             links += _bridge_cuts(servers, nodes, rng)
         case "ring":
@@ -199,10 +200,12 @@ def get_links_cut_by_partition(
         case _:
             raise AssertionError(shape)
     if params.get("clients", False):
-        links += get_network_links_between_hosts(servers, topology.client_names, direction)
+        links += get_network_links_between_hosts(servers, clients, direction)
     if shape in ("isolate", "halves", "sides"):
-        links += get_network_links_between_hosts(servers, topology.service_names, direction)
+        links += get_network_links_between_hosts(servers, topology.dependencies, direction)
     links += get_network_links_between_hosts(others, nodes, direction)
+    isolated = [name for name in others if name in topology.client_names]
+    links += get_network_links_between_hosts(isolated, topology.proxies, direction)
     return tuple(dict.fromkeys(links))
 
 

@@ -178,6 +178,7 @@ def summarize_tested(plan: Plan, history: History, recording: Recording) -> Test
         rate=load,
         history_full=recording.history_full,
         waits=recording.waits or msgspec.UNSET,
+        failovers=recording.failovers or msgspec.UNSET,
         absences=[each for each in find_absences(history) if each.is_extended] or msgspec.UNSET,
         slowdown=slowdown or msgspec.UNSET,
         unreachable=list_unreachable_situations(plan.system, spec.workload, spec.config, history)

@@ -17,6 +17,7 @@ from ...api.logs import ReplicatedLog
 from ...api.scenarios import ScenarioResult
 from ...api.schedule import Fault
 from ...api.wall_time import Absence
+from ...faults.failovers import Failovers
 from ...faults.pacing import Wait
 from ..execution.replica_reads import AS_LEADER
 from .fault_windows import effective_spans, get_fault_index_in_schedule
@@ -76,6 +77,8 @@ class Tested(msgspec.Struct, kw_only=True):
     """The result of each scenario, if the run had a checklist."""
     waits: list[Wait] | msgspec.UnsetType = msgspec.UNSET
     """The conditions that did not hold at once, if there were any."""
+    failovers: Failovers | msgspec.UnsetType = msgspec.UNSET
+    """The measured failovers of an adapter's cluster."""
     absences: list[Absence] | msgspec.UnsetType = msgspec.UNSET
     """Who was away while time advanced, and for how long."""
     slowdown: Slowdown | msgspec.UnsetType = msgspec.UNSET

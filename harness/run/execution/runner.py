@@ -18,6 +18,7 @@ from ...api.cluster import ClientFactory, Cluster
 from ...api.deadlines import cancel_and_await_tasks
 from ...api.errors import UserError
 from ...api.history.history import HistoryWriter
+from ...api.nemesis_settings import FAILOVER_REQUIRED
 from ...api.node import NodeEvent
 from ...api.pacer import RunPacer
 from ...api.registry import copy_missing_members
@@ -157,12 +158,15 @@ class Runner:
             if not run.should_abort:
                 async with health.probe_recovery(group.run):
                     await heal_and_recover(run, injector)
+            # The final reads may move the leader themselves.
+            self._recording.failovers = injector.failovers.summarize() if injector.failovers else None
             if not run.should_abort:
                 await FinalPhase(run, group).run()
             if run.exits is not None:
                 await run.exits.settle()
             if not run.is_outage_explained and not self._interrupt.requested:
                 await health.finish(group.run)
+                _require_failover(run, injector)
         except UserError:
             # Close the clients, or their libraries would print warnings that bury the error message.
             with contextlib.suppress(Exception):
@@ -242,6 +246,14 @@ async def _run_until_interrupted(run: RunContext, phases: Awaitable[object]) -> 
         task.result()
     finally:
         await cancel_and_await_tasks([task])
+
+
+def _require_failover(run: RunContext, injector: Injector) -> None:
+    """Report a guaranteed failover that did not happen. Call this last, or it would put a stall in doubt."""
+    seen = run.recording.failovers
+    has_waited = injector.failovers is not None and injector.failovers.has_waited
+    if seen and seen.untested and has_waited and run.plan.spec.config.get(FAILOVER_REQUIRED.name):
+        run.report(seen.untested, code="no-failover")
 
 
 def _collect_background_errors(run: RunContext) -> None:

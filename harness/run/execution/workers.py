@@ -127,6 +127,8 @@ class Worker:
         if isinstance(node := getattr(client, "node", None), str):
             # The client of a read at one replica does not know that all its addresses lead there.
             extra["node"] = extra.get(FINAL_AT, node)
+            if isinstance(shard := getattr(client, "shard", None), str):
+                extra["shard"] = shard
         type: Any = done.type
         self._writer.append(
             self._process, type, op.f, key=op.key, value=done.value, error=done.error, extra=extra

@@ -37,6 +37,7 @@ from .disk_images import needs_disk_images, needs_disk_layer
 from .durability import survives_power_loss
 from .fault_frequency import schedule_at_frequency
 from .first_fault import draw_starting_at_data
+from .held_faults import hold_until_failover
 from .high_load import HIGH_RATE
 from .in_flight import add_cuts_before_crashes
 from .nemesis_names import normalize_nemesis_names
@@ -193,6 +194,8 @@ class FaultPlanner(msgspec.Struct, frozen=True):
             return draw()
         is_aimed = nemesis.starts_at_data and self.config.get(AT_DATA.name)
         schedule = draw_starting_at_data(draw, seen, self.config) if is_aimed else draw()
+        if nemesis.awaits_failover:
+            schedule = hold_until_failover(schedule, self.topology, self.config)
         if nemesis.crashes_in_flight and self._may_cut_before_crashes():
             return add_cuts_before_crashes(
                 schedule, seen, self.config, seed, has_peer_traffic=self.system.has_peer_traffic

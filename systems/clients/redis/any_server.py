@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
-from ....harness.adapters.homogeneous import SafeSettings
-from ....harness.api.anomalies import Cause
 from ....harness.api.capabilities import DefiniteFailure
 from ....harness.api.cluster import Cluster
 from ....harness.api.failures import CRASH, FAILED_RECOVERY, STALL
 from ....harness.api.history.history import History
 from ....harness.api.node import Address
+from ....harness.api.node_process import NodeFile
 from ....harness.api.results import Anomaly
-from ....harness.api.wire_protocol import Feature
+from ....harness.api.wire_protocol import Feature, Monitor
 from ..store_protocol import DELETE, PROBE, REPLICA, StoreProtocol
 from .client import CLIENTS
 from .connection import ErrorReply, RedisConnection
@@ -21,23 +21,29 @@ from .roles import CONNECTING, FOLLOWER, PRIMARY
 from .routing import Routing
 from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, TRUST_REDIRECTS
 
+FOLLOWER_HINT = f"if healthy followers reply so, put a part of the reply in {FOLLOWER_ERROR.name}"
 
-class RedisProtocol(SafeSettings, StoreProtocol):
+
+class RedisProtocol(StoreProtocol):
     capabilities = frozenset(CLIENTS)
     port = 6379
     followers_reject_writes = True
     settings = (*CLIENT_SETTINGS, TRUST_REDIRECTS, FOLLOWER_ERROR)
-    safe: Mapping[str, tuple[Any, str]] = {"redis.reads": ("primary", Cause.STALE_COPY)}
+    replica_reads: Mapping[str, Any] = {"redis.reads": "any"}
 
     def __init__(self) -> None:
         super().__init__()
         self._routing = Routing()
+        self._probe_keys: dict[str, str] = {}
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         return CLIENTS[capability](cluster, host, config, self._routing)
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str:
-        """Return the role that the node states. Without one, it leads unless it rejects a read."""
+        return await self._read_role(address, config, has_peers=True)
+
+    async def _read_role(self, address: Address, config: Mapping[str, Any], *, has_peers: bool) -> str:
+        """Return the role that the node states. Without one, it leads unless it rejects a read or a write."""
         connection = RedisConnection(address, config["redis.timeout.ms"] / 1000, rejections=())
         follower_error = config[FOLLOWER_ERROR.name]
         try:
@@ -46,21 +52,42 @@ class RedisProtocol(SafeSettings, StoreProtocol):
                 raise ConnectionError("the replica is not connected to its primary")
             if not role.name or follower_error:
                 await connection.call("GET", PROBE)
+            if not role.name and has_peers:
+                await connection.call("SET", f"{PROBE}-role", 1)
         except ErrorReply as error:
             return REPLICA if follower_error and follower_error in str(error) else FOLLOWER
         finally:
             await connection.close()
         return role.name or PRIMARY
 
+    def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
+        return partial(self._read_role, address, file.config, has_peers=len(file.members) > 1)
+
+    async def find_shard(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> str | None:
+        async with self._connect(cluster, node, config) as client:
+            try:
+                key: str | None = await client.find_own_key()
+            except DefiniteFailure as error:
+                if not (config[FOLLOWER_ERROR.name] and config[FOLLOWER_ERROR.name] in str(error)):
+                    raise DefiniteFailure(f"{error} ({FOLLOWER_HINT})") from None
+                key = None
+        self._probe_keys[node] = key or PROBE
+        return key
+
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
-        return await super().check_health(cluster, {**config, "redis.reads": "any"})
+        lacking = await super().check_health(cluster, {**config, **self.replica_reads})
+        if len(self.shards) > 1:
+            self._routing.node_shards = {node: shard.name for shard in self.shards for node in shard.nodes}
+        return lacking
+
+    async def write_probe(self, client: Any, number: int) -> None:
+        await client.put(self._probe_keys.get(client.home, PROBE), number)
 
     async def has_probe(self, client: Any, number: int) -> bool:
         try:
-            return await super().has_probe(client, number)
+            return bool((await client.get(self._probe_keys.get(client.home, PROBE))).value == number)
         except DefiniteFailure as error:
-            hint = f"if healthy followers reply so, put a part of the reply in {FOLLOWER_ERROR.name}"
-            raise DefiniteFailure(f"{error} ({hint})") from None
+            raise DefiniteFailure(f"{error} ({FOLLOWER_HINT})") from None
 
     async def try_features(
         self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]

@@ -34,7 +34,7 @@ class DirectKeyValue(DirectClient, KeyValueCommands):
             await _execute(_require_open(connection), [("SET", key, json.encode(new))], is_watching=True)
             return True
 
-        return bool(await self.run(swap))
+        return bool(await self.run(swap, key))
 
 
 class DirectCounters(DirectClient, CounterCommands):

@@ -21,11 +21,13 @@ from ..session import client_host_number
 from ..store_protocol import PROBE, REPLICA
 from .commands import Commands
 from .connection import ErrorReply, RedisConnection
-from .replies import REDIRECTS, REJECTIONS, CommandError, prepare, send, write
+from .replies import REDIRECTS, REJECTIONS, Command, CommandError, prepare, send, write
 from .roles import FOLLOWER, RoleReader
 from .settings import TRUST_REDIRECTS
 
 MAX_REDIRECTS = 3
+MAX_PROBE_KEYS = 200
+"""How many keys are tried in order to find one that a node serves itself."""
 AWAY_S = 1.0
 """How long a client uses other nodes after a failure, before it returns to its own."""
 
@@ -46,6 +48,11 @@ class Routing:
     skipped: Counter[str] = field(default_factory=Counter)
     """For each client host, how many nodes have answered a write with an error of unknown meaning."""
     has_trusted_redirect: bool = False
+    lacks_readonly: bool = False
+    node_shards: dict[str, str] = field(default_factory=dict)
+    """The shard of each node, if the cluster has several."""
+    key_shards: dict[object, str] = field(default_factory=dict)
+    """The shard that last served each key. It labels operations, and does not route them."""
 
 
 class DirectClient(Commands):
@@ -63,19 +70,66 @@ class DirectClient(Commands):
         self._primary: str | None = None
         self.node: str | None = None
         """The node that received the last request, which the history records."""
+        self._key: object = None
+
+    @property
+    def shard(self) -> str | None:
+        """The shard of the last request's key, which the history records."""
+        return self._routing.key_shards.get(self._key)
+
+    @property
+    def home(self) -> str:
+        """The node at which the next operation starts."""
+        return self._list_nodes()[0]
+
+    async def find_own_key(self) -> str | None:
+        """Return the first probe key that the client's node serves without a redirect."""
+        connection = self._use(self.home)
+        for key in (PROBE, *(f"{PROBE}-shard-{number}" for number in range(MAX_PROBE_KEYS))):
+            try:
+                await self._read_copy(connection, ("GET", key))
+            except CommandError as error:
+                if not error.is_redirect:
+                    return None
+            else:
+                return key
+        return None
+
+    async def _read_copy(self, connection: RedisConnection, words: Command) -> Any:
+        """Read the node's own copy. A replica of Redis Cluster redirects until it has received READONLY."""
+        try:
+            return await send(connection, words)
+        except CommandError as error:
+            if not error.is_redirect or self._routing.lacks_readonly:
+                raise
+            try:
+                await connection.call("READONLY")
+            except (DefiniteFailure, OSError):
+                # Some servers ignore an unknown command, or close the connection.
+                self._routing.lacks_readonly = not self._routing.node_shards
+                raise error from None
+        return await send(connection, words)
 
     async def read(self, *words: str | int) -> Any:
-        return await self.run(lambda connection: send(connection, words), anywhere=self._reads_anywhere)
+        read = self._read_copy if self._reads_anywhere else send
+        return await self.run(
+            lambda connection: read(connection, words), words[1], anywhere=self._reads_anywhere
+        )
 
     async def write(self, *words: str | bytes | int) -> Any:
-        return await self.run(lambda connection: write(connection, words))
+        return await self.run(lambda connection: write(connection, words), words[1])
 
     async def run(
-        self, operation: Callable[[RedisConnection], Awaitable[Any]], *, anywhere: bool = False
+        self,
+        operation: Callable[[RedisConnection], Awaitable[Any]],
+        key: object = None,
+        *,
+        anywhere: bool = False,
     ) -> Any:
         """Run an operation on one connection, and again at each node to which it is redirected."""
+        self._key = key
         try:
-            node = self._list_nodes()[0] if anywhere else await self._find_primary()
+            node = self.home if anywhere else await self._find_primary()
             is_asking = False
             for _ in range(MAX_REDIRECTS + 1):
                 try:
@@ -85,7 +139,9 @@ class DirectClient(Commands):
                 except CommandError as error:
                     node = self._follow(error)
                     is_asking = error.is_temporary
+                    self._record_shard(node)
                 else:
+                    self._record_shard(node)
                     self._return_when_due()
                     return result
             raise DefiniteFailure(f"more than {MAX_REDIRECTS} redirects")
@@ -94,6 +150,10 @@ class DirectClient(Commands):
             self._failures += 1
             self._failed_at = time.monotonic()
             raise
+
+    def _record_shard(self, node: str) -> None:
+        if shard := self._routing.node_shards.get(node):
+            self._routing.key_shards[self._key] = shard
 
     def _return_when_due(self) -> None:
         if self._failures and time.monotonic() - self._failed_at >= AWAY_S:

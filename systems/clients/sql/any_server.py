@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import re
 import shlex
 from abc import abstractmethod
 from collections import Counter
@@ -31,10 +32,12 @@ from .client import CAPABILITIES, SqlClient
 from .configured import ConfiguredConnection, SqlError, describe_database
 from .database import ELEMENTS, Connection, Database
 from .forms import Forms, validate_forms
-from .settings import ABORT_ERROR, APPEND, BEGIN, TEXT_TYPE, WRITE
+from .settings import ABORT_ERROR, APPEND, BEGIN, ISOLATION, READS, TEXT_TYPE, WRITE
 
 LOGIN_HINT = "the login is set by sql.user, sql.password and sql.database"
 FORMS_NEEDED = {"interactive-transactions": (TEXT_TYPE, WRITE), "transactions": (TEXT_TYPE, WRITE, APPEND)}
+READ_ONLY = (1, "1", "ON", "t", "NO_LOCK", "NO_LOCK_NO_ADMIN")
+"""The results of `read_only_query` at a replica. The last two are those of MariaDB 12."""
 LONG_VALUE = "x" * 1000
 POLLS_PER_LOGIN = 15
 """A monitor must disconnect at times, because PostgreSQL waits for its clients before it stops."""
@@ -43,6 +46,7 @@ POLLS_PER_LOGIN = 15
 class SqlProtocol(StoreProtocol):
     capabilities = CAPABILITIES
     probed = "sets"
+    replica_reads: Mapping[str, Any] = {READS.name: "any"}
     read_only_query: str
     """A query whose result is true at a replica."""
     candidates: Mapping[str, Sequence[str]]
@@ -72,6 +76,18 @@ class SqlProtocol(StoreProtocol):
             cleanup.pop_all()
             return connection
 
+    async def connect_to_reader(self, address: Address, config: Mapping[str, Any]) -> Connection:
+        """Return a connection to a node of either role. A standby of PostgreSQL rejects SERIALIZABLE."""
+        if config[ISOLATION.name] != "serializable":
+            return await self._open(address, config)
+        weaker = {
+            ISOLATION.name: "repeatable-read",
+            BEGIN.name: re.sub("(?i)serializable", "{level}", config[BEGIN.name]),
+        }
+        return await self.connect_to_primary(address, config) or await self._open(
+            address, {**config, **weaker}
+        )
+
     async def _open(self, address: Address, config: Mapping[str, Any]) -> Connection:
         driver = self.get_driver()
         try:
@@ -81,7 +97,7 @@ class SqlProtocol(StoreProtocol):
 
     async def _is_replica(self, connection: Connection) -> bool:
         try:
-            return any(row[0] in (1, "1", "ON", "t") for row in await connection.fetch(self.read_only_query))
+            return any(row[0] in READ_ONLY for row in await connection.fetch(self.read_only_query))
         except SqlError:  # A server without replicas may not know the query, but must still respond.
             await connection.fetch("SELECT 1")
             return False
@@ -227,14 +243,19 @@ class _Client(SqlClient):
     """Starts at its host's node, and moves on if that node is a replica or the connection fails."""
 
     def __init__(self, protocol: SqlProtocol, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
-        super().__init__(describe_database(config), self.connect)
+        reader = self._connect_reader if config.get(READS.name) == "any" else None
+        super().__init__(describe_database(config), self.connect, reader)
         self._protocol = protocol
         self._cluster = cluster
         self._host = host
         self._config = config
-        self._turn = client_host_number(host)
-        self.node: str | None = None
+        self._turn = self._reader_turn = client_host_number(host)
+        self._nodes: dict[object, str] = {}
+
+    @property
+    def node(self) -> str | None:
         """The node that received the last transaction, which the history records."""
+        return self._nodes.get(self._latest)
 
     async def prepare(self, initial: Mapping[str, Any] | None = None) -> None:
         await super().prepare(initial)
@@ -260,12 +281,20 @@ class _Client(SqlClient):
                 raise
             raise Indeterminate(str(error)) from None
 
+    async def _connect_reader(self) -> Connection:
+        members = self._cluster.members
+        node = self._nodes[self._reader] = members[self._reader_turn % len(members)]
+        self._reader_turn += 1
+        return await self._protocol.connect_to_reader(
+            self._cluster.address(node, client=self._host), self._config
+        )
+
     async def connect(self) -> Connection:
         members = self._cluster.members
         for _ in members:
-            self.node = members[self._turn % len(members)]
+            node = self._nodes[self._writer] = members[self._turn % len(members)]
             self._turn += 1
-            address = self._cluster.address(self.node, client=self._host)
+            address = self._cluster.address(node, client=self._host)
             if (connection := await self._protocol.connect_to_primary(address, self._config)) is not None:
                 return connection
         raise ConnectionError("every node is a replica")

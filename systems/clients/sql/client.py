@@ -43,6 +43,7 @@ class SqlClient:
             if connect_reader is None
             else _Session(database, connect_reader, creates_tables=False)
         )
+        self._latest = self._writer
 
     async def prepare(self, initial: Mapping[str, Any] | None = None) -> None:
         """Replace the table of items with one that holds only `initial`."""
@@ -73,16 +74,21 @@ class SqlClient:
 
     async def add(self, key: str, element: str) -> None:
         statement = f"INSERT INTO {ELEMENTS} (k, e) VALUES (?, ?)"
-        await self._writer.run_transaction(ELEMENTS, lambda c: c.execute(statement, key, element))
+        await self._choose_session(read_only=False).run_transaction(
+            ELEMENTS, lambda c: c.execute(statement, key, element)
+        )
 
     async def remove(self, key: str, element: str) -> None:
         statement = f"DELETE FROM {ELEMENTS} WHERE k = ? AND e = ?"
-        if not await self._writer.run_transaction(ELEMENTS, lambda c: c.execute(statement, key, element)):
+        if not await self._choose_session(read_only=False).run_transaction(
+            ELEMENTS, lambda c: c.execute(statement, key, element)
+        ):
             raise DefiniteFailure(f"{element} is not in {key}")
 
     async def members(self, key: str) -> list[str]:
         statement = f"SELECT e FROM {ELEMENTS} WHERE k = ?"
-        rows = await self._reader.run_transaction(ELEMENTS, lambda c: c.fetch(statement, key))
+        session = self._choose_session(read_only=True)
+        rows = await session.run_transaction(ELEMENTS, lambda c: c.fetch(statement, key))
         request = quote_statement(statement, [key])
         return decode_elements(request, (row[0] for row in decode_rows(request, rows, 1)))
 
@@ -95,7 +101,8 @@ class SqlClient:
         self._reader.disconnect()
 
     def _choose_session(self, read_only: bool) -> _Session:
-        return self._reader if read_only else self._writer
+        self._latest = self._reader if read_only else self._writer
+        return self._latest
 
 
 class _Session:

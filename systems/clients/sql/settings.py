@@ -11,6 +11,12 @@ ISOLATION = client(
     "Isolation level of every transaction",
     choices=("read-committed", "repeatable-read", "serializable"),
 )
+READS = client(
+    "sql.reads",
+    "primary",
+    "Which servers run read-only transactions. A replica runs them at repeatable-read at most",
+    choices=("primary", "any"),
+)
 PASSWORD = client("sql.password", "", "The password of sql.user")
 ABORT_ERROR = client("sql.abort.error", "", "A part of an error from COMMIT that proves a rollback")
 BEGIN = client("sql.begin", "", "The statements that begin a transaction at {level}, separated by semicolons")
@@ -24,6 +30,7 @@ def declare_settings(user: str, database: str) -> tuple[Setting, ...]:
         ISOLATION,
         client("sql.user", user, "The user who connects"),
         PASSWORD,
+        READS,
         client("sql.database", database, "The database in which the tables are created"),
         ABORT_ERROR,
         BEGIN,
