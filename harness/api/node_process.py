@@ -53,6 +53,8 @@ class NodeFile(msgspec.Struct, frozen=True, kw_only=True):
     """How far `advance-time` had moved all wall clocks when this process started."""
     services: dict[str, tuple[str, int]] = {}
     """The address at which this node reaches each service."""
+    nodes: dict[str, dict[str, tuple[str, int]]] = {}
+    """The addresses of every node's ports, by purpose. The purpose of the client port is empty."""
     run_id: str = ""
 
     @property

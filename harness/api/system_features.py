@@ -23,7 +23,7 @@ from .node import Address, NodeEvent
 from .permitted_anomalies import Cost, Strain
 from .request_delay import RequestMatcher
 from .roles import RoleTracker
-from .settings import Value
+from .settings import Scope, Value
 from .topology import NodeInfo, Topology
 from .variations import Variation
 
@@ -41,6 +41,12 @@ if TYPE_CHECKING:
     from .workload import RealDefaults
 
 Change = Literal["join", "leave", "replace", "promote", "hand-over"]
+RECOVER_AFTER = Scope("harness")(
+    "recover.after.ms",
+    20_000,
+    "How long no node may serve, although no fault is active, before the adapter's `recover` is run",
+    minimum=0,
+)
 
 
 class RoleUnknownError(LookupError):
@@ -510,6 +516,16 @@ class Administration:
     """
     exits_when_removed: bool = False
     """True if a node's program exits by itself once the node has been removed from the cluster."""
+    recovery: Literal["online", "offline"] | None = None
+    """Set if `recover` ends a total outage. With `offline`, the nodes are stopped while it runs."""
+
+    async def is_serving(self, cluster: Cluster) -> bool:
+        """Return True if any node serves clients, so that `recover` is not needed."""
+        return True
+
+    async def recover(self, cluster: Cluster) -> None:
+        """Do what an operator does after a total outage, such as a bootstrap. Raises `UserError`."""
+        return
 
     async def move_leader(self, cluster: Cluster, node: str) -> None:
         """Make `node` the leader and wait until it is, for `final.reads=leaders`. The caller enforces the

@@ -18,6 +18,8 @@ RELAY = "relay"
 """The role of a proxy between the application and a server outside the cluster, which lets faults affect that
 connection.
 """
+HELPER = "helper"
+"""The role of an adapter's node that no client connects to, such as an arbiter."""
 SERVICE = "service"
 """The role of each of `Topology.services`."""
 OUTPUT_STEP = "program.output.written"
@@ -121,8 +123,8 @@ class Topology(msgspec.Struct, frozen=True):
 
     @property
     def data_nodes(self) -> tuple[NodeInfo, ...]:
-        """The nodes of the initial cluster that serve clients: those of the first role but `controller`."""
-        role = next((n.role for n in self.nodes if n.role != "controller"), self.nodes[0].role)
+        """The nodes of the initial cluster that serve clients: those of the first role that may."""
+        role = next((n.role for n in self.nodes if n.role not in ("controller", HELPER)), self.nodes[0].role)
         return tuple(n for n in self.founders if n.role == role)
 
     @property

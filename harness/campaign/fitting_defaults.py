@@ -40,8 +40,8 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
         reason = f"{subject} cannot run the default workload '{spec.workload}'"
         reason = "it fits this driver and its settings" if system.embedded else reason
         yield "workload", workload, f"using --workload {workload}: {reason}"
-    if "nodes" not in given and spec.nodes > 1 and is_standalone(system):
-        yield "nodes", 1, ONE_NODE
+    if "nodes" not in given and (size := choose_size(system)) and size[0] != spec.nodes:
+        yield "nodes", *size
     if (
         "backend" not in given
         and registry.is_simulated(spec.backend)
@@ -55,6 +55,13 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
             "an embedded store runs as a process" if system.embedded else f"{subject} cannot be simulated"
         )
         yield "backend", backend, f"using --on {backend}: {reason}"
+
+
+def choose_size(system: System) -> tuple[int, str] | None:
+    """Return the number of nodes that an adapter states or implies, with an explanation."""
+    if count := getattr(system, "node_count", None):
+        return count, f"using --nodes {count}, as the adapter states"
+    return (1, ONE_NODE) if is_standalone(system) else None
 
 
 def is_standalone(system: System) -> bool:

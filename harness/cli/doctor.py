@@ -129,16 +129,16 @@ def command(
 def _run_system_adapter_self_test(
     system: str, driver: str, nodes: int, backend: str, settings: tuple[str, ...], as_json: bool
 ) -> int:
-    from ..campaign.fitting_defaults import ONE_NODE, is_standalone
+    from ..campaign.fitting_defaults import choose_size
     from ..run.planning.drivers import can_drive
     from ..self_test.suite import can_run, list_supported_faults, plan_self_test, run_self_tests
 
     is_default = (
         click.get_current_context().get_parameter_source("nodes") is click.core.ParameterSource.DEFAULT
     )
-    if is_default and is_standalone(registry.load("systems", system)):
-        click.echo(ONE_NODE, err=True)
-        nodes = 1
+    if is_default and (size := choose_size(registry.load("systems", system))):
+        nodes, explanation = size
+        click.echo(explanation, err=True)
     plan, capabilities = plan_self_test(
         system,
         nodes=nodes,

@@ -199,6 +199,12 @@ class RealCluster(Generic[Node]):
     def get_log_path(self, node: str) -> Path | None:
         return self._nodes[node].log if node in self._nodes else None
 
+    async def run_command(
+        self, node: str, command: Sequence[str], variables: Mapping[str, str]
+    ) -> tuple[int, bytes]:
+        """Run a command beside a node's process, and return its exit code and its output."""
+        return await self._nodes[node].run_command(command, variables)
+
     def started_with(self, node: str) -> NodeFile:
         return self._files[node]
 
@@ -394,6 +400,11 @@ class RealCluster(Generic[Node]):
             members=self.members,
             advanced_ms=self._advanced_ms,
             services={each: self._get_peer_address(name, each, "") for each in self.topology.service_names},
+            nodes={
+                peer: {use: self._get_peer_address(name, peer, use) for use in self._nodes[peer].ports}
+                for peer in self.members
+                if peer in self._nodes
+            },
             run_id=get_short_run_id(self.run_id),
         )
         await node.start(self._files[name])

@@ -155,6 +155,7 @@ class Injector:
         self.unproven_heals: list[str] = []
         self.event_count = 0
         """The number of fault events in the history."""
+        self.start_count = 0
         self.heal_count = 0
         is_measured = (config or {}).get(FAILOVER_TIMEOUT.name) or any(
             each.condition == "failover" for fault in schedule.faults for each in fault.conditions
@@ -396,6 +397,7 @@ class Injector:
             return
         self._report_targets(active)
         self._active[position] = active
+        self.start_count += 1
         if self._observer is not None:
             self._observer.previous = active.targets
         if kind.changes_cluster:

@@ -125,7 +125,10 @@ def find_first_error(log: str, code: int | None = None) -> FirstError:
     worst = max(entries, key=lambda entry: entry.rank, default=_Entry(rank=_ORDINARY, lines=[]))
     killer = _name_signal(code)
     if killer and worst.rank < _FATAL:
-        return FirstError(text=f"it was ended by {killer}", cause=killer, is_panic=True)
+        # A program aborts itself, whereas an earlier error need have nothing to do with another signal.
+        has_reason = killer == "SIGABRT" and worst.rank >= _MENTION
+        reason = f" after it logged: {_shorten(_describe(worst.lines).text)}" if has_reason else ""
+        return FirstError(text=f"it was ended by {killer}{reason}", cause=killer, is_panic=True)
     if worst.rank == _ORDINARY:
         last = f", and its last line was: {_shorten(entries[-1].lines[0])}" if entries else ""
         cause = "exit" if code is None else f"exit-code-{code}"

@@ -27,6 +27,8 @@ at fault.
 """
 CLIENT_ERROR = "client-error"
 """The code of the problem that a client raised an exception which states no outcome."""
+RECOVER_FAILED = "recover-failed"
+"""The code of the problem that an adapter's `recover` failed, so that the server is not to blame."""
 HEAL_TIMEOUT = "heal-timeout"
 INTERRUPTED = "interrupted"
 

@@ -89,7 +89,7 @@ class StoreProtocol(WireProtocol):
         return bool((await client.get(PROBE)).value == number)
 
     async def find_shard(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> str | None:
-        """Return a label that the nodes with the same keys share, or None if the node serves no key itself."""
+        """Return a label that the nodes with the same keys share, or None if the node serves none itself."""
         return ""
 
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
@@ -160,8 +160,8 @@ class StoreProtocol(WireProtocol):
             config = {**config, **self.replica_reads}
             limit_s = config.get(PROBE_TIMEOUT.name, PROBE_TIMEOUT.default) / 1000
             reading = lacking = (
-                f"the replica {node} does not show a write to {writer} (if it holds no data by design, list it "
-                f"in the adapter's `without_data`; if it lags, increase {PROBE_TIMEOUT.name})"
+                f"the replica {node} does not show a write to {writer} (if it holds no data by design, "
+                f"list it in the adapter's `without_data`; if it lags, increase {PROBE_TIMEOUT.name})"
             )
         else:
             limit_s = HEALTH_S

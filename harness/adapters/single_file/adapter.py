@@ -107,6 +107,11 @@ class Adapter(msgspec.Struct, frozen=True):
     def get(self, name: str, default: Any = None) -> Any:
         return default if name in self.own_names else getattr(self.module, name, default)
 
+    def has_operator_step(self, key: str) -> bool:
+        """Return True if the file defines `promote` or `recover`, and not as one of its `admin_actions`."""
+        actions = self.get("admin_actions")
+        return self.get(key) is not None and not (isinstance(actions, list | tuple) and key in actions)
+
     @property
     def uses_containers(self) -> bool:
         """True if the nodes are containers, that is, the file sets `image` or `compose`."""
@@ -208,7 +213,7 @@ class Adapter(msgspec.Struct, frozen=True):
         given = self.get("failover")
         duration = self.failover_duration_setting
         is_required = bool(given) and not callable(given)
-        is_manual = given is False or (self.get("promote") is not None and not is_required)
+        is_manual = given is False or (self.has_operator_step("promote") and not is_required)
         limit_ms = max(int(FAILOVER_TIMEOUT.default), LONGEST_FACTOR * int(duration.default))
         return (
             duration,
@@ -261,8 +266,8 @@ def _load_adapter_cached(path: Path, version: tuple[int, int]) -> Adapter:
             f"{error}: the file was run as Python. If it is TOML, name it {path.stem}.toml"
         ) from None
     adapter = Adapter(path, folder, module)
-    if adapter.capabilities:  # Every adapter of release 0.10 has its own clients.
-        adapter = msgspec.structs.replace(adapter, own_names=find_own_names(module, text))
+    own_names = find_own_names(module, text, has_clients=bool(adapter.capabilities))
+    adapter = msgspec.structs.replace(adapter, own_names=own_names)
     _require_functions(adapter)
     _require_return_values(ast.parse(text), path)
     return adapter

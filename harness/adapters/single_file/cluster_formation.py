@@ -23,7 +23,8 @@ async def form_cluster(adapter: Adapter, cluster: Cluster, host: str) -> None:
         return
     nodes = [
         await build_node_info_for_client_host(adapter, cluster, name, host)
-        for name in list_client_facing_nodes(cluster)
+        for name in cluster.members
+        if name in (*list_client_facing_nodes(cluster), *adapter.get("without_data", ()))
     ]
     try:
         await call_sync_or_async_function(function, nodes)

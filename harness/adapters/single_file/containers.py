@@ -13,7 +13,7 @@ import msgspec
 from ...api.containers import Container, Image
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.masking import mask_secrets_in_text, mask_values_with_secret_names
-from ...api.topology import NodeInfo
+from ...api.topology import HELPER, NodeInfo
 from .adapter import Adapter
 from .commands import INIT, expand_config_files, expand_environment, expand_start_command
 from .compose import Service, read_compose_services
@@ -22,7 +22,7 @@ from .node_info import StartingNode
 from .ports import PORT, describe_host, read_client_port
 from .services import get_host_adapter, read_services
 
-ROLE, BESIDE = "node", "helper"
+ROLE, BESIDE = "node", HELPER
 """The roles of the nodes that clients connect to, and of all other services."""
 
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from ...api.failures import CRASH, SIGNATURE
 from ...api.fault_kind import fault_kinds
 from ...api.formatting import format_seconds, join_names_as_english_list
 from ...api.history.history import History
@@ -112,6 +113,12 @@ def iter_suggestions_for_next_run(
         yield f"{spared}this run tried no {' and no '.join(left)}: next, try `--nemesis {every}`"
     else:
         yield f"{spared}this run covered the fault timings of only one seed: next, try `--seeds 10`"
+
+
+def iter_abort_hints(anomalies: Sequence[Anomaly]) -> Iterator[str]:
+    """Yield a hint if a server has aborted, which some do on purpose."""
+    if any(each.data.get(SIGNATURE) == f"{CRASH}:SIGABRT" for each in anomalies):
+        yield "if the server aborts by design, add its logged reason to the adapter's `intentional_exits`"
 
 
 def describe_idle_nodes(shards: Sequence[Shard], history: History) -> Iterator[str]:

@@ -19,10 +19,13 @@ RETRY_S = 0.5
 def list_supported_changes(adapter: Adapter) -> frozenset[Change]:
     """Return the membership changes that the adapter supports.
 
-    Each is reverted, so each needs both functions.
+    A change of members is reverted, so it needs both functions.
     """
     is_supported = callable(adapter.get("add_member")) and callable(adapter.get("remove_member"))
-    return frozenset({"join", "leave", "replace"} if is_supported else ())
+    changes: set[Change] = {"join", "leave", "replace"} if is_supported else set()
+    if adapter.has_operator_step("promote"):
+        changes.add("promote")
+    return frozenset(changes)
 
 
 async def change_membership(

@@ -30,6 +30,9 @@ from .node_info import Node, StartingNode
 from .services import get_host_adapter
 from .threads import DedicatedThread
 
+PROMOTED = "adapter.promoted"
+"""The entry of a node's configuration that names the latest promoted node."""
+
 
 class RoleReported(Event, tag="state"):
     """An event with the role that the adapter's `role(node)` function returned for a node, and the time at
@@ -118,6 +121,11 @@ class AdapterNode:
 
 def build_start_function_argument(adapter: Adapter, file: NodeFile) -> StartingNode:
     host, port = file.listen
+    nodes = {
+        f"{name}_{use}" if use else name: Node(name, *address)
+        for name, ports in file.nodes.items()
+        for use, address in ports.items()
+    }
     return StartingNode(
         name=file.name,
         host=host,
@@ -132,6 +140,8 @@ def build_start_function_argument(adapter: Adapter, file: NodeFile) -> StartingN
         joining=not file.founder,
         services={name: Node(name, *address) for name, address in file.services.items()},
         run_id=file.run_id,
+        nodes=nodes,
+        primary=nodes.get(file.config.get(PROMOTED, file.topology.nodes[0].name)),
     )
 
 

@@ -65,6 +65,10 @@ class StartingNode(Node, frozen=True, kw_only=True):
     """Where this node reaches each of the adapter's `services`."""
     run_id: str = ""
     """A name that all nodes of this cluster share, and that no other run has."""
+    nodes: Mapping[str, Node] = {}
+    """Where this node or service reaches each node, as `n1`, and each of its other ports, as `n1_api`."""
+    primary: Node | None = None
+    """The node that `promote` was last run at, or else the first one."""
 
     @property
     def peers(self) -> list[str]:
@@ -98,7 +102,15 @@ class StartingNode(Node, frozen=True, kw_only=True):
         }
         for name, address in list(advertised.items()):
             advertised[f"{name}_host"], _, advertised[f"{name}_port"] = address.rpartition(":")
-        return {"run_id": self.run_id, **self.services, **advertised, **self.settings, **found}
+        return {
+            "primary": self.primary,
+            **self.nodes,
+            "run_id": self.run_id,
+            **self.services,
+            **advertised,
+            **self.settings,
+            **found,
+        }
 
 
 class Members(str):

@@ -1,8 +1,9 @@
-"""Tells the keys that are new in 0.11 from the variables with the same names in an older Python adapter."""
+"""Tells the keys of recent releases from the variables with the same names in an older Python adapter."""
 
 from __future__ import annotations
 
 import ast
+import inspect
 import symtable
 from collections.abc import Callable, Iterator, Mapping
 from types import ModuleType
@@ -11,6 +12,13 @@ from typing import Any
 
 def _is_table(value: Any, kind: Any) -> bool:
     return isinstance(value, Mapping) and all(isinstance(each, kind) for each in value.values())
+
+
+def _is_action(value: Any) -> bool:
+    """Return True for a command, or for a function with one parameter."""
+    if inspect.isfunction(value):
+        return len(inspect.signature(value).parameters) == 1
+    return isinstance(value, str | list | tuple) and bool(value)
 
 
 NEW_KEYS: Mapping[str, Callable[[Any], bool]] = {
@@ -26,23 +34,38 @@ NEW_KEYS: Mapping[str, Callable[[Any], bool]] = {
     "start_in_order": lambda value: isinstance(value, bool),
     "unprivileged": lambda value: isinstance(value, bool),
 }
-"""Each new key, with a test of whether a value has its form."""
+"""Each key that is new in 0.11, with a test of whether a value has its form."""
+DEPLOYMENT_KEYS: Mapping[str, Callable[[Any], bool]] = {
+    "nodes": lambda value: type(value) is int,
+    "promote": _is_action,
+    "proxy": lambda value: isinstance(value, str),
+    "recover": _is_action,
+    "recover_offline": lambda value: isinstance(value, bool),
+    "without_data": lambda value: isinstance(value, list | tuple) and all(isinstance(n, str) for n in value),
+}
+"""The same for 0.12."""
 
 
-def find_own_names(module: ModuleType, text: str) -> frozenset[str]:
+def find_own_names(module: ModuleType, text: str, *, has_clients: bool = True) -> frozenset[str]:
     """Return the new keys that the file reads, imports, or defines in a form that chaos has no use for."""
     values = vars(module)
-    names = NEW_KEYS.keys() & values.keys()
+    # Every adapter of release 0.10 has its own clients.
+    forms = {**(NEW_KEYS if has_clients else {}), **DEPLOYMENT_KEYS}
+    names = forms.keys() & values.keys()
     # These already had a meaning.
     if values.get("compose") is not None:
         names -= {"environment", "services"}
     if values.get("image") is not None:
         names -= {"environment"}
+    if isinstance(actions := values.get("admin_actions"), list | tuple):
+        names -= set(map(str, actions))
     scope = symtable.symtable(text, module.__name__, "exec")
     assigned = {each.get_name() for each in scope.get_symbols() if each.is_assigned()}
     used = {*_list_used_globals(scope), *_list_module_reads(ast.parse(text))}
+    if not isinstance(values.get("services"), Mapping):
+        used.add("proxy")
     return frozenset(
-        name for name in names if name in used or name not in assigned or not NEW_KEYS[name](values[name])
+        name for name in names if name in used or name not in assigned or not forms[name](values[name])
     )
 
 

@@ -29,8 +29,9 @@ from . import containers
 from .adapter import PREREQUISITES
 from .client import list_client_facing_nodes
 from .commands import INIT
-from .diagnostics import describe_idle_nodes
+from .diagnostics import describe_idle_nodes, iter_abort_hints
 from .misspellings import list_misspellings
+from .own_names import NEW_KEYS
 from .system import SingleFileSystem
 from .view import ProtocolView
 
@@ -91,9 +92,19 @@ class ProtocolSystem(SingleFileSystem):
         given = [self.adapter.get(key) for key in ("start", INIT, "environment", "config_files", "form")]
         return not (
             self.adapter.get("compose")
+            or self._may_predate_protocols
             or any(map(callable, given))
             or _CLUSTER_PLACEHOLDER.search(str(given))
         )
+
+    @property
+    def _may_predate_protocols(self) -> bool:
+        """True if release 0.10, to which `protocol` meant nothing, would have tested three nodes of this
+        file. Its default health check for `key-value` rejected separate servers.
+        """
+        own = self.adapter.capabilities
+        has_new_keys = any(self.adapter.get(key) is not None for key in NEW_KEYS if key != "protocol")
+        return bool(own) and not has_new_keys and ("key-value" not in own or bool(self.adapter.get("ready")))
 
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         offered = self.borrowed & self.protocol.offers(config)
@@ -120,6 +131,11 @@ class ProtocolSystem(SingleFileSystem):
         require_modules(
             f"protocol '{self.adapter.protocol}'", self.protocol.client_modules, self.protocol.extra
         )
+        if self.proxy and not self.protocol.reads_at_each_node:
+            raise UserError(
+                f"{self.adapter.locate('proxy')}: the clients of protocol '{self.adapter.protocol}' choose "
+                "their nodes themselves: remove the key"
+            )
         super().validate(topology, config)
         self.protocol.validate(topology, config)
 
@@ -137,7 +153,14 @@ class ProtocolSystem(SingleFileSystem):
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         if capability not in self.borrowed:
             return super().client(capability, cluster, host, config)
-        return self.protocol.client(capability, _without_helpers(cluster), host, config)
+        entry = restrict_cluster(cluster, [self.proxy]) if self.proxy else _without_helpers(cluster)
+        return self.protocol.client(capability, entry, host, config)
+
+    async def _serves_at(self, cluster: Cluster, hosts: Sequence[str]) -> bool:
+        if self._probed:
+            return await super()._serves_at(cluster, hosts)
+        trial = self.protocol.is_serving(restrict_cluster(cluster, hosts), self._config)
+        return await cluster.client_host(PROBE_HOST).spawn(trial)
 
     def create_pinned_client(
         self, node: str, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]
@@ -208,6 +231,7 @@ class ProtocolSystem(SingleFileSystem):
             *self.protocol.describe_doubts(self._used, spec.config, history, anomalies),
             *list_misspellings(self.adapter),
             *self._describe_unknown_leader(),
+            *iter_abort_hints(anomalies),
             *describe_idle_nodes(self._learned.shards, history),
             *(() if anomalies else self._describe_untested_failover(spec.system, history)),
             *containers.describe_shell_variables(self.adapter),

@@ -10,6 +10,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from ...api.capabilities import DefiniteFailure, Indeterminate
 from ...api.cluster import Cluster, Evidence
 from ...api.containers import Container, Image
@@ -26,11 +28,12 @@ from ...api.settings import Scope
 from ...api.spec import Spec
 from ...api.storage_checks import ReplicaDigest
 from ...api.system import Change, ClusterView
+from ...api.system_features import RECOVER_AFTER
 from ...api.topology import SERVICE, NodeInfo, Topology, make_client_host_names
 from ...api.wire_protocol import Claim
 from ...nodes.faketime import SETTING as FAKETIME
 from ..external_system import POLL_S, ExternalSystem
-from . import containers, optional_checks, zero_token
+from . import containers, deployment, optional_checks, zero_token
 from .adapter import PROBE, Adapter, load_adapter
 from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
@@ -39,6 +42,7 @@ from .cluster_formation import form_cluster
 from .commands import READY_COMMAND, expand_environment, prepare_command
 from .copies import remove_copies
 from .diagnostics import (
+    iter_abort_hints,
     iter_adapter_bug_hints,
     iter_suggestions_for_next_run,
     iter_unchanged_leader_hints,
@@ -92,6 +96,9 @@ class SingleFileSystem(ExternalSystem):
         self.adapter: Adapter = load_adapter(path)
         self.name = self.adapter.name  # type: ignore[misc]
         self.description = (self.adapter.module.__doc__ or self.name).strip().partition("\n")[0]
+        deployment.validate_deployment(self.adapter)
+        self.node_count: int | None = self.adapter.get("nodes")
+        self.proxy: str | None = self.adapter.get("proxy")
         self.changes = list_supported_changes(self.adapter)
         self.exits_when_removed = self.adapter.get("exits_when_removed") is True
         self.installs_at_start = True
@@ -104,6 +111,9 @@ class SingleFileSystem(ExternalSystem):
         self.starts_in_order = self.adapter.get("start_in_order") is True
         ready = self.adapter.read_duration("ready_seconds", READY)
         self.settings = (*self.adapter.settings, ready, *self.adapter.failover_settings)
+        if self.adapter.has_operator_step(deployment.RECOVER):
+            self.recovery = "offline" if self.adapter.get("recover_offline") else "online"
+            self.settings += (RECOVER_AFTER,)
         declared = self.adapter.get(zero_token.NAME)
         if declared is not None and not isinstance(declared, bool):
             raise UserError(f"{path}: '{zero_token.NAME}' must be True or False, got {declared!r}")
@@ -138,11 +148,14 @@ class SingleFileSystem(ExternalSystem):
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         ports = read_extra_ports(self.adapter)
-        return containers.build_node_definitions(self.adapter, count, ports, self._role, self._usual_port)
+        nodes = containers.build_node_definitions(self.adapter, count, ports, self._role, self._usual_port)
+        return deployment.mark_nodes_without_data(self.adapter, nodes)
 
     def describe_services(self) -> tuple[NodeInfo, ...]:
         return tuple(
-            describe_host(each, name, SERVICE, 1, read_extra_ports(each))
+            replace(
+                describe_host(each, name, SERVICE, 1, read_extra_ports(each)), is_proxy=name == self.proxy
+            )
             for name, each in read_services(self.adapter).items()
         )
 
@@ -189,7 +202,9 @@ class SingleFileSystem(ExternalSystem):
         return AdapterClusterView(topology, self._learned)
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
-        return create_client(self.adapter, capability, cluster, host, config, self._learned)
+        return create_client(
+            self.adapter, capability, cluster, host, config, self._learned, node=self.proxy or ""
+        )
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return list_client_facing_nodes(cluster)
@@ -226,7 +241,34 @@ class SingleFileSystem(ExternalSystem):
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None
     ) -> Evidence:
+        if change == "promote":
+            return await deployment.promote(self.adapter, cluster, node)
         return await change_membership(self.adapter, cluster, HOST, change, node, replaced)
+
+    async def recover(self, cluster: Cluster) -> None:
+        await deployment.recover(self.adapter, cluster)
+
+    async def is_serving(self, cluster: Cluster) -> bool:
+        return await self._serves_at(cluster, list_client_facing_nodes(cluster))
+
+    async def _serves_at(self, cluster: Cluster, hosts: Sequence[str]) -> bool:
+        """Return True if a request succeeds at one of these nodes or proxies."""
+        kind = next(kind for kind in PROBED if kind in self._probed)
+        call = PROBE_CALLS.get(kind, ("put", f"{PROBE}-serving", 1))
+        for host in hosts:
+            client = self._create_operator_client(cluster, host)
+            try:
+                if await self._send_health_check_request(client, *call) not in (SILENT, REFUSED):
+                    return True
+            finally:
+                await client.close()
+        return False
+
+    async def _wait_for_proxy(self, cluster: Cluster) -> None:
+        while self.proxy and not await self._serves_at(cluster, [self.proxy]):
+            self.lacking = f"the nodes are healthy, but requests through {self.proxy} fail"
+            self._at = self.proxy
+            await asyncio.sleep(POLL_S)
 
     async def run_admin_action(self, cluster: Cluster, action: str, node: str) -> Evidence:
         return await run_admin_action(self._create_operator_client(cluster, node), action)
@@ -276,6 +318,7 @@ class SingleFileSystem(ExternalSystem):
         return (
             *([zero_token.NOTE] if is_inferred and spec.workload == "lock" else ()),
             *list_misspellings(self.adapter),
+            *iter_abort_hints(anomalies),
             *self._describe_unknown_leader(),
             *containers.describe_shell_variables(self.adapter),
             *iter_adapter_bug_hints(spec.system, clients, history, anomalies),
@@ -318,6 +361,7 @@ class SingleFileSystem(ExternalSystem):
                     if down := [name for name in needed if not cluster.running(name)]:
                         await self._start_again(cluster, down[0])
                     await asyncio.sleep(POLL_S)
+                await self._wait_for_proxy(cluster)
         except TimeoutError:
             why = f"not ready after {limit_s:.0f} s (--set {READY.name}=…): {self.lacking}"
             if self.lacking == self._rejection and self.adapter.get("form") is None:
@@ -353,6 +397,7 @@ class SingleFileSystem(ExternalSystem):
         self._written = None
         self.lacking = NO_ANSWER
         await super().recovered(cluster)
+        await self._wait_for_proxy(cluster)
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if every node responds, and every node that serves reads returns the value that this

@@ -55,6 +55,12 @@ class Description(msgspec.Struct, kw_only=True):
     unprivileged: bool | None = None
     syncs_writes: bool | None = None
     survives_disk_loss: bool | None = None
+    nodes: int | None = None
+    without_data: list[str] | None = None
+    proxy: str | None = None
+    promote: str | list[str] | None = None
+    recover: str | list[str] | None = None
+    recover_offline: bool | None = None
 
 
 def read_description(text: str, path: Path, folder: Path) -> ModuleType:

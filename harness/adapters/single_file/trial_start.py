@@ -40,6 +40,12 @@ def check_commands(adapter: Adapter, host: NodeInfo, topology: Topology, config:
             ports_of=dict.fromkeys(host.ports, members),
             services={name: Node(name, HOST, PORT) for name in topology.service_names},
             run_id="trial",
+            nodes={
+                name: Node(each.name, HOST, PORT + each.id)
+                for each in topology.nodes
+                for name in (each.name, *(f"{each.name}_{use}" for use in each.ports))
+            },
+            primary=Node(topology.nodes[0].name, HOST, PORT + topology.nodes[0].id),
         )
         if adapter.uses_containers:
             configure_container(adapter, trial)

@@ -19,7 +19,7 @@ from ...faults.actions import FAULT_KINDS
 from ...run.planning.durability import survives_power_loss
 from ...run.planning.nemesis_selection import parse_nemesis_names
 from ...run.planning.plan import Plan, resolve_plan
-from ..fitting_defaults import is_standalone
+from ..fitting_defaults import choose_size
 from .guarantees import get_fixed_settings as get_fixed_settings
 from .guarantees import list_costs
 from .pairs import PairCoverage
@@ -61,8 +61,8 @@ class Variants:
         self._spec = msgspec.structs.replace(spec, schedule=Schedule())
         self._default_run = default_run
         self.plan = resolve_plan(self._spec)
-        # Servers that know nothing of each other are no cluster, even if they share a service.
-        varies_nodes = self._varies_nodes = varies_nodes and not is_standalone(self.plan.system)
+        # An adapter may state its size, and servers that know nothing of each other are no cluster.
+        varies_nodes = self._varies_nodes = varies_nodes and not choose_size(self.plan.system)
         self._offered = list_offered_values(self._spec, self.plan)
         listed = {"nodes": self._list_sizes()} if varies_nodes else {}
         # `SIZES` has more nodes than replicas already.

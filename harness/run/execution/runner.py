@@ -38,6 +38,7 @@ from .context import STOP_TIMEOUT_S, TICK_S, RunContext
 from .final_phase import FinalPhase
 from .main_phase import MainPhase
 from .recovery import heal_and_recover
+from .total_outage import recover_from_outages
 from .worker_group import WorkerGroup
 
 CLOSE_TIMEOUT_S = 10
@@ -154,10 +155,11 @@ class Runner:
                 start_ms = plan.spec.config[START_TIMEOUT.name]
                 run.show_wait("the drivers to start", start_ms)
                 await asyncio.gather(*(worker.open_slow_client(start_ms) for worker in group.workers))
-            await self._main.run()
-            if not run.should_abort:
-                async with health.probe_recovery(group.run):
-                    await heal_and_recover(run, injector)
+            async with recover_from_outages(run, injector):
+                await self._main.run()
+                if not run.should_abort:
+                    async with health.probe_recovery(group.run):
+                        await heal_and_recover(run, injector)
             # The final reads may move the leader themselves.
             self._recording.failovers = injector.failovers.summarize() if injector.failovers else None
             if not run.should_abort:

@@ -327,6 +327,13 @@ class ExitMonitor:
             for wait in (wait for wait in self._waits if not wait.expired()):
                 wait.reschedule(asyncio.get_running_loop().time())
 
+    def cancel_trials(self) -> None:
+        """Discount the starts so far, because the nodes were waiting for an operator."""
+        self._trials.clear()
+        for node, exits in self._exits.items():
+            self._exits[node] = [each._replace(is_trial=False) for each in exits]
+        self._interrupt_waits()
+
     async def settle(self) -> None:
         """Wait until each node that has exited is running again or lost, unless a fault could not be
         healed.

@@ -184,6 +184,10 @@ def resolve_plan(spec: Spec) -> Plan:
         has_external_servers=bool(system.get_external_servers(expanded)),
         services=system.describe_services(),
     )
+    if driver is not None and topology.proxies:
+        raise UserError(
+            "a driver connects to the nodes themselves: remove the adapter's `proxy`, or the driver"
+        )
     system.validate(topology, expanded)
     system.check_backend(spec.backend, expanded)
     workload.validate(topology, expanded)

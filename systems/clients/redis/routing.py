@@ -89,6 +89,8 @@ class DirectClient(Commands):
             try:
                 await self._read_copy(connection, ("GET", key))
             except CommandError as error:
+                if not error.addresses:
+                    raise DefiniteFailure(str(error)) from None
                 if not error.is_redirect:
                     return None
             else:

@@ -1,0 +1,102 @@
+"""The keys with which an adapter describes the deployment around its servers: the number of nodes, those
+without data, a proxy, and the actions of an operator.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol, cast
+
+import msgspec
+
+from ...api.cluster import Cluster, Evidence
+from ...api.errors import UserError, make_unknown_name_error
+from ...api.masking import mask_secrets_in_text
+from ...api.registry import is_toml_system
+from ...api.topology import HELPER, NodeInfo
+from ...api.wire_protocol import PROBE_HOST
+from ...nodes.server_user import wrap_server_command
+from .adapter import Adapter, to_adapter_error
+from .cluster_formation import build_node_info_for_client_host
+from .commands import expand_environment, expand_start_command, prepare_command
+from .node import PROMOTED, build_start_function_argument
+from .services import read_services
+from .threads import call_sync_or_async_function
+
+PROMOTE = "promote"
+RECOVER = "recover"
+QUOTED_CHARACTERS = 300
+
+
+class _RunsCommands(Protocol):
+    async def run_command(
+        self, node: str, command: Sequence[str], variables: dict[str, str]
+    ) -> tuple[int, bytes]: ...
+
+
+def validate_deployment(adapter: Adapter) -> None:
+    """Raise `UserError` if the keys contradict the rest of the file."""
+    if (count := adapter.get("nodes", 1)) < 1:
+        raise UserError(f"{adapter.locate('nodes')}: expected at least 1, got {count}")
+    if is_toml_system(adapter.path) and not adapter.protocol and adapter.get(RECOVER) is not None:
+        raise UserError(f"{adapter.locate(RECOVER)}: a driver cannot detect the outage: set `protocol` too")
+    if (proxy := adapter.get("proxy")) is not None:
+        if not (services := read_services(adapter)):
+            raise UserError(f"{adapter.locate('proxy')}: define how to start it in [services.{proxy}]")
+        if proxy not in services:
+            raise UserError(
+                f"{adapter.locate('proxy')}: {make_unknown_name_error('service', proxy, services)}"
+            )
+    if adapter.get("recover_offline") and (adapter.uses_containers or adapter.get(RECOVER) is None):
+        raise UserError(
+            f"{adapter.locate('recover_offline')}: this needs `recover`, and nodes that are not containers"
+        )
+
+
+def mark_nodes_without_data(adapter: Adapter, nodes: Sequence[NodeInfo]) -> tuple[NodeInfo, ...]:
+    """Give the nodes in `without_data` the role that no client connects to. Raises `UserError`."""
+    listed = adapter.get("without_data", ())
+    names = [node.name for node in nodes]
+    for name in (name for name in listed if name not in names):
+        raise UserError(f"{adapter.locate('without_data')}: {make_unknown_name_error('node', name, names)}")
+    if listed and set(listed) == set(names):
+        raise UserError(f"{adapter.locate('without_data')}: at least one node must hold data")
+    return tuple(msgspec.structs.replace(n, role=HELPER) if n.name in listed else n for n in nodes)
+
+
+async def promote(adapter: Adapter, cluster: Cluster, node: str) -> Evidence:
+    """Run the adapter's `promote` at a standby, which is `{primary}` in all later starts."""
+    # The former primary may restart before the command returns, and a failed command may have had its effect.
+    for member in cluster.members:
+        cluster.configure(member, {PROMOTED: node})
+    standby = await build_node_info_for_client_host(adapter, cluster, node, PROBE_HOST)
+    await _run(adapter, PROMOTE, cluster, node, standby)
+    return Evidence(True, f"{node} was promoted")
+
+
+async def recover(adapter: Adapter, cluster: Cluster) -> None:
+    """Run the adapter's `recover` once: a function with all nodes, or a command beside one of them."""
+    nodes = [await build_node_info_for_client_host(adapter, cluster, n, PROBE_HOST) for n in cluster.members]
+    await _run(adapter, RECOVER, cluster, max(cluster.members, key=cluster.running), nodes)
+
+
+async def _run(adapter: Adapter, key: str, cluster: Cluster, name: str, argument: object) -> None:
+    """Call the function `key` with `argument`, or run the command `key` beside a node. Raises `UserError`."""
+    if callable(function := adapter.get(key)):
+        try:
+            await call_sync_or_async_function(function, argument)
+        except Exception as error:
+            raise to_adapter_error(error, adapter.path, key) from error
+        return
+    file = cluster.started_with(name)
+    node = build_start_function_argument(adapter, file)
+    directories = {f"{each}_data": cluster.started_with(each).data for each in cluster.members}
+    command = prepare_command(adapter, node, file, key, expand_start_command(adapter, node, key, directories))
+    if adapter.get("unprivileged") is True and not adapter.uses_containers:
+        command = wrap_server_command(file, command)
+    code, output = await cast(_RunsCommands, cluster).run_command(
+        name, command, expand_environment(adapter, node)
+    )
+    if code:
+        text = mask_secrets_in_text(output.decode(errors="replace")).strip()[-QUOTED_CHARACTERS:]
+        raise UserError(f"{adapter.locate(key)}: the command exited with code {code} at {name}: {text}")

@@ -1,0 +1,69 @@
+"""Acts as the operator of a cluster that does not return by itself after a total outage."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+
+from ...api.deadlines import cancel_and_await_tasks
+from ...api.errors import UserError
+from ...api.formatting import format_seconds
+from ...api.system_features import RECOVER_AFTER
+from ...faults.injector import Injector
+from ..recording import RECOVER_FAILED
+from .context import RunContext
+
+POLL_S = 1.0
+
+
+@contextlib.asynccontextmanager
+async def recover_from_outages(run: RunContext, injector: Injector) -> AsyncIterator[None]:
+    """Within the block, run the system's `recover` if no node serves for a while after the faults."""
+    if run.plan.system.recovery is None:
+        yield
+        return
+    task = asyncio.ensure_future(run.attempt("recover", _watch(run, injector)))
+    try:
+        yield
+    finally:
+        await cancel_and_await_tasks([task])
+
+
+async def _watch(run: RunContext, injector: Injector) -> None:
+    cluster = run.cluster
+    wait_ms = run.plan.spec.config.get(RECOVER_AFTER.name, RECOVER_AFTER.default)
+    faults = 0
+    due_ns: int | None = None
+    while True:
+        await asyncio.sleep(POLL_S)
+        if injector.active or injector.start_count != faults:
+            faults = injector.start_count
+            due_ns = cluster.now_ns() + wait_ms * 1_000_000
+        elif due_ns is None or cluster.now_ns() < due_ns:
+            continue
+        elif await run.plan.system.is_serving(cluster):
+            due_ns = cluster.now_ns() + wait_ms * 1_000_000
+        else:
+            due_ns = None  # One attempt is made for each outage.
+            if run.exits is not None:
+                run.exits.cancel_trials()
+            async with injector.site.lock:
+                if injector.start_count == faults:
+                    await _recover(run)
+
+
+async def _recover(run: RunContext) -> None:
+    cluster = run.cluster
+    run.recording.remarks.append(
+        f"no node served at {format_seconds(cluster.now_ns())} although the faults had ended, so chaos ran "
+        "`recover`: in production, this outage would last until an operator acts"
+    )
+    stopped = cluster.members if run.plan.system.recovery == "offline" else ()
+    for node in filter(cluster.running, stopped):
+        await cluster.kill(node)
+    try:
+        await run.within(run.plan.system.recover(cluster), run.plan.spec.config["recovery.timeout.ms"])
+    except (UserError, TimeoutError) as error:
+        run.report(str(error) or "`recover` did not return within recovery.timeout.ms", code=RECOVER_FAILED)
+    await asyncio.gather(*map(cluster.restart, stopped))
