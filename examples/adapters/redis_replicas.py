@@ -1,6 +1,7 @@
 """Redis with a fixed primary. With `--set appendonly=no`, a restart loses the data of all nodes."""
 
 protocol = "redis"
+failover = False
 settings = {"appendonly": "yes"}
 
 

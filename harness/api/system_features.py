@@ -390,6 +390,8 @@ class Observation:
     """Maps a situation to the capability that a workload must use to reach it."""
     declared_events: Sequence[type[Event]] = ()
     """The `Event` classes that this system's nodes emit."""
+    readable_replicas: Collection[str] = ()
+    """The read-only nodes that have been seen to serve reads, and must therefore answer the final ones."""
     reports_leaders: bool = True
     """False if the leaders of `subjects` are only inferred from which nodes accept writes."""
 

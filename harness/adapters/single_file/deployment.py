@@ -5,6 +5,7 @@ without data, a proxy, and the actions of an operator.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Protocol, cast
 
 import msgspec
@@ -18,8 +19,9 @@ from ...api.wire_protocol import PROBE_HOST
 from ...nodes.server_user import wrap_server_command
 from .adapter import Adapter, to_adapter_error
 from .cluster_formation import build_node_info_for_client_host
-from .commands import expand_environment, expand_start_command, prepare_command
+from .commands import expand_environment, expand_start_command, prepare_command, resolve_command
 from .node import PROMOTED, build_start_function_argument
+from .node_info import StartingNode
 from .services import read_services
 from .threads import call_sync_or_async_function
 
@@ -53,6 +55,16 @@ def validate_deployment(adapter: Adapter) -> None:
         )
 
 
+def check_operator_commands(adapter: Adapter, node: StartingNode) -> None:
+    """Raise `UserError` for an error in `promote` or `recover`, which would otherwise show only in a run."""
+    directories = {f"{name}_data": node.data for name in node.members}
+    for key in (PROMOTE, RECOVER):
+        if adapter.has_operator_step(key) and not callable(adapter.get(key)):
+            words = expand_start_command(adapter, node, key, directories)
+            if not adapter.uses_containers:
+                resolve_command(adapter, node, key, words, Path(node.data))
+
+
 def mark_nodes_without_data(adapter: Adapter, nodes: Sequence[NodeInfo]) -> tuple[NodeInfo, ...]:
     """Give the nodes in `without_data` the role that no client connects to. Raises `UserError`."""
     listed = adapter.get("without_data", ())
@@ -66,6 +78,8 @@ def mark_nodes_without_data(adapter: Adapter, nodes: Sequence[NodeInfo]) -> tupl
 
 async def promote(adapter: Adapter, cluster: Cluster, node: str) -> Evidence:
     """Run the adapter's `promote` at a standby, which is `{primary}` in all later starts."""
+    if not cluster.running(node):
+        return Evidence(False, f"{node} is not running")
     # The former primary may restart before the command returns, and a failed command may have had its effect.
     for member in cluster.members:
         cluster.configure(member, {PROMOTED: node})

@@ -184,6 +184,8 @@ class ProtocolSystem(SingleFileSystem):
             self.lacking = lacking
         else:
             self._learned.shards = self.protocol.shards
+            if not self._probed:  # The file's own clients may avoid replicas.
+                self.readable_replicas = [node for each in self.protocol.shards for node in each.replicas]
         return not lacking
 
     async def try_features(self, cluster: Cluster, capabilities: frozenset[str]) -> Sequence[Feature]:

@@ -11,6 +11,7 @@ from ...api.topology import NodeInfo, Topology
 from .adapter import Adapter
 from .commands import INIT, READY_COMMAND, build_start_command
 from .containers import configure_container
+from .deployment import check_operator_commands
 from .node_info import Node, StartingNode
 from .ports import PORT
 from .services import get_host_adapter
@@ -47,6 +48,7 @@ def check_commands(adapter: Adapter, host: NodeInfo, topology: Topology, config:
             },
             primary=Node(topology.nodes[0].name, HOST, PORT + topology.nodes[0].id),
         )
+        check_operator_commands(adapter, trial)
         if adapter.uses_containers:
             configure_container(adapter, trial)
             return

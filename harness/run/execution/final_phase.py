@@ -104,6 +104,11 @@ class FinalPhase:
             await self._read(repeated, f"the final reads at {node}")
             if as_leader and not repeated.answered:
                 self._report_silent_leader(node)
+            elif reads and not repeated.answered and node in system.readable_replicas:
+                self._run.report(
+                    f"the replica {node} answered none of the final reads, so its data is unchecked",
+                    code="replica-unread",
+                )
 
     async def _reread_at_each_leader(self) -> None:
         """Make each node the leader in turn, and let the workload read all data again."""

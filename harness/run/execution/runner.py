@@ -38,7 +38,7 @@ from .context import STOP_TIMEOUT_S, TICK_S, RunContext
 from .final_phase import FinalPhase
 from .main_phase import MainPhase
 from .recovery import heal_and_recover
-from .total_outage import recover_from_outages
+from .total_outage import doubt_failed_recoveries, recover_from_outages
 from .worker_group import WorkerGroup
 
 CLOSE_TIMEOUT_S = 10
@@ -262,6 +262,7 @@ def _collect_background_errors(run: RunContext) -> None:
     """Raise or report what went wrong in the exit monitor and in the drivers."""
     if run.exits is not None and run.exits.error is not None:
         raise run.exits.error
+    doubt_failed_recoveries(run.recording)
     run.recording.remarks += list_nemesis_limits(run.plan.spec, run.plan.topology)
     if run.driven is not None:
         run.driven.pool.raise_error()

@@ -6,12 +6,15 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
+from msgspec.structs import replace
+
 from ...api.deadlines import cancel_and_await_tasks
 from ...api.errors import UserError
+from ...api.failures import FAILED_RECOVERY
 from ...api.formatting import format_seconds
 from ...api.system_features import RECOVER_AFTER
 from ...faults.injector import Injector
-from ..recording import RECOVER_FAILED
+from ..recording import RECOVER_FAILED, Recording
 from .context import RunContext
 
 POLL_S = 1.0
@@ -28,6 +31,15 @@ async def recover_from_outages(run: RunContext, injector: Injector) -> AsyncIter
         yield
     finally:
         await cancel_and_await_tasks([task])
+
+
+def doubt_failed_recoveries(recording: Recording) -> None:
+    """Keep the server from being blamed for an outage that the adapter's `recover` failed to end."""
+    if any(problem.code == RECOVER_FAILED for problem in recording.problems):
+        recording.failures[:] = [
+            replace(each, doubt="the adapter's `recover` failed") if each.kind == FAILED_RECOVERY else each
+            for each in recording.failures
+        ]
 
 
 async def _watch(run: RunContext, injector: Injector) -> None:
