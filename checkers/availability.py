@@ -1,7 +1,8 @@
 """The `availability` checker: downtime, recovery time, latency and throughput.
 
 It only reports metrics and never fails a run, because none of the tested systems guarantees constant
-availability.
+availability. `outage_ms` is the outage of all reads or all writes, from `harness/impact/`. The other metrics
+describe one operation over the whole history, faults included.
 """
 
 from __future__ import annotations
@@ -14,6 +15,9 @@ from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result, Verdict
+from ..harness.impact.latency import get_percentile_ms
+from ..harness.impact.service import get_kinds, measure_run
+from ..harness.impact.traffic import WRITE
 
 NS_PER_MS = 1_000_000
 NS_PER_S = 1_000_000_000
@@ -35,6 +39,10 @@ class AvailabilityChecker(Checker):
         measures: dict[str, Any] = {
             f: _compute_metrics(operations, history) for f, operations in sorted(by_kind.items())
         }
+        service, kinds = measure_run(history, context), get_kinds(context)
+        for f in measures.keys() & kinds.keys():
+            outage = service.writes if kinds[f] == WRITE else service.reads
+            measures[f]["outage_ms"] = None if outage is None else round(outage.total_s * 1000)
         return Result(checker="availability", verdict=Verdict.VALID, measures=measures)
 
 
@@ -50,7 +58,7 @@ def _compute_metrics(operations: Sequence[Operation], history: History) -> dict[
         "info": outcomes.count("info"),
         "ok_per_second": round(len(succeeded) / seconds, 2) if seconds else None,
         "latency_ms": {
-            name: _compute_latency_percentile_ms(latencies, share) for name, share in _PERCENTILES
+            name: get_percentile_ms(latencies, share) if latencies else None for name, share in _PERCENTILES
         },
     }
     if operations[0].f not in FINAL:
@@ -62,14 +70,6 @@ def _compute_metrics(operations: Sequence[Operation], history: History) -> dict[
 
 
 _PERCENTILES = (("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("max", 1.0))
-
-
-def _compute_latency_percentile_ms(ordered: Sequence[int], share: float) -> float | None:
-    """Return the nearest-rank percentile of sorted latencies in milliseconds, or None if there are none."""
-    if not ordered:
-        return None
-    rank = max(1, -(-len(ordered) * share // 1))
-    return round(ordered[int(rank) - 1] / NS_PER_MS, 3)
 
 
 def longest_gap_between_successes_ms(begun: int, ended: int, successes: Sequence[int]) -> float:

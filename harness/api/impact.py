@@ -111,7 +111,7 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     writes: Outage | None = None
     reads: Outage | None = None
     latencies: tuple[Latency, ...] = ()
-    """The most telling first: end to end, then writes, then reads."""
+    """That of a pipeline or group comes first, followed by the commonest write and read."""
     measures: tuple[Measure, ...] = ()
     unmeasured: dict[str, str] = {}
     """The reason why `loss`, `writes`, `reads` or `latencies` is missing."""

@@ -193,6 +193,8 @@ class Workload(ABC):
     """True if the operations are the user's own commands. They have no rate, and cannot be shrunk."""
     operation_kinds: Mapping[str, str] = {}
     """Maps the names of the workload's own operations to `read` or `write`, for outages and latency."""
+    slow_consumers: bool = False
+    """True if the pauses between polls stand for the consumers' work, and so count as latency."""
 
     def get_required_capabilities(self, config: Mapping[str, Any]) -> frozenset[str]:
         """Return the client interfaces (capabilities) that the system must offer for this workload: those

@@ -73,7 +73,7 @@ def _group(times: list[int], max_gap: float) -> list[LostWrites]:
 
 
 def _assign_to_faults(groups: list[LostWrites], service: Impact) -> Loss:
-    """Assign each group to the fault that was active then, or else to the next. Faults that overlap are one."""
+    """Assign each group to the fault that was active then, or else to the next. Overlapping ones merge."""
     faults = Spans((int(each.start_s * SECOND), int(each.end_s * SECOND)) for each in service.faults)
     by_fault: dict[int, list[LostWrites]] = {}
     for group in groups:

@@ -8,15 +8,17 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate, pairwise
+from itertools import accumulate, pairwise, takewhile
 from operator import attrgetter
 from statistics import median
 from typing import NamedTuple
 
+import msgspec
+
+from ..api.history.ops import Process
 from .spans import SECOND, Span, Spans
-from .traffic import Request
 
 MIN_OUTAGE = SECOND // 2
 SLOW_FACTOR = 3
@@ -28,11 +30,32 @@ MIN_REJECTIONS = 20
 IDLE_FACTOR = 10
 """A silence of more than this many usual intervals after a failure means that the clients are blocked."""
 MIN_FAILED_SHARE = 0.05
-MIN_BLOCKED_SHARE = 0.25
-"""The share of the requests that must fail in a partial outage, or of the clients that must be blocked."""
+"""The share of the requests, or of the clients' time, that repeated failures take in a partial outage."""
+MIN_BLOCKED_SHARE = 0.5
+"""If this share of the clients is blocked, one request of each suffices."""
+MAX_MOVE_SHARE = 0.1
+"""Clients that change their node more often than this follow the data, and have no choice."""
 RECOVERY_REQUESTS = 5
 """A partial outage is over after this many successes in a row, if they span a second."""
 _DETAILS = re.compile(r"\d+")
+
+
+class Request(msgspec.Struct, gc=False):
+    """A request, or the wait of an acknowledged record for its delivery."""
+
+    name: str
+    unit: str
+    """The partition or shard, or an empty string if the history names none."""
+    start: int
+    end: int
+    error: str | None = None
+    """None if the request was served."""
+    is_refused: bool = False
+    """True if it failed definitely, unlike one that timed out."""
+    is_empty: bool = False
+    """True for a poll that returned no record, and so proves nothing."""
+    process: Process = 0
+    node: object = None
 
 
 class Frame(NamedTuple):
@@ -42,6 +65,8 @@ class Frame(NamedTuple):
     end: int
     faults: Spans
     clients: int
+    stopped: Mapping[str, Spans]
+    """For each node, the times at which a fault had stopped or paused it."""
 
     @property
     def first_fault(self) -> int:
@@ -147,17 +172,24 @@ class Stream:
                 for gap in down.list_gaps(max(r.start, start), min(r.end, end))
             )
             # Each client may fail once while it moves to another node.
-            many_failed = failed >= max(MIN_FAILURES, self._frame.clients, MIN_FAILED_SHARE * sent)
-            if many_failed or blocked >= MIN_BLOCKED_SHARE * self._frame.clients * rest.total:
+            is_repeated = failed >= max(MIN_FAILURES, self._frame.clients)
+            blocked_share = blocked / (self._frame.clients * rest.total)
+            many_failed = is_repeated and max(failed / max(1, sent), blocked_share) >= MIN_FAILED_SHARE
+            if many_failed or blocked_share >= MIN_BLOCKED_SHARE:
                 yield from rest
 
     def _find_clusters(self) -> Iterable[_Cluster]:
         clusters: list[_Cluster] = []
         successes = 0
+        # A request to a dead node says nothing about the system if any other node would have served it.
+        avoidable = self._frame.stopped if self._frame.stopped and self._can_choose_nodes() else {}
         for request in self._requests:
             if request.error is None and request.end - request.start < self._limit:
                 successes += bool(clusters) and request.start > clusters[-1].end
             elif request.end > self._first_fault and not self._is_rejection(request):
+                stopped = avoidable.get(str(request.node))
+                if stopped and stopped.overlaps(request.start - SECOND, request.end):
+                    continue
                 has_recovered = successes >= RECOVERY_REQUESTS and request.start - clusters[-1].end > SECOND
                 if not clusters or has_recovered:
                     clusters.append(_Cluster(request.start, request.end))
@@ -165,6 +197,17 @@ class Stream:
                 clusters[-1].requests.append(request)
                 successes = 0
         return clusters
+
+    def _can_choose_nodes(self) -> bool:
+        """Return True if each client stayed with one node before the first fault, whatever the key."""
+        nodes: dict[Process, object] = {}
+        moves = repeats = 0
+        for request in takewhile(lambda each: each.start < self._first_fault, self._requests):
+            if request.process in nodes:
+                repeats += 1
+                moves += nodes[request.process] != request.node
+            nodes[request.process] = request.node
+        return moves < MAX_MOVE_SHARE * repeats
 
     def _is_rejection(self, request: Request) -> bool:
         """Return True if the request failed as others did before the first fault."""

@@ -2,21 +2,52 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from math import ceil
+from collections.abc import Collection, Iterable, Mapping
+from weakref import WeakKeyDictionary
 
+from ..api import registry
+from ..api.checker import CheckContext
 from ..api.expiry import AWAY
 from ..api.formatting import MAX_NAMES
 from ..api.history.history import History
-from ..api.impact import END_TO_END, FaultSpan, Impact, Latency, Outage, Period
+from ..api.impact import FaultSpan, Impact, Outage, Period
+from ..api.workload import Workload
 from ..histories.fault_intervals import find_fault_intervals
-from .outages import MIN_OUTAGE, Frame, Stream, Wait
+from .latency import MIN_SAMPLES, SETTLING, measure_latencies
+from .outages import MIN_OUTAGE, Frame, Request, Stream, Wait
+from .records import Transit
 from .spans import SECOND, Span, Spans, to_seconds
-from .traffic import KINDS, Request, Traffic, sort_traffic
+from .traffic import KINDS, Traffic, sort_traffic
 
-MIN_SAMPLES = 5
-SETTLING = SECOND
-"""Requests are still slow for a moment after a fault or an outage."""
+_MEASURED: WeakKeyDictionary[History, dict[tuple[str, int, int], Impact]] = WeakKeyDictionary()
+"""The checker `availability` and the run's result need the same figures."""
+
+
+def measure_run(history: History, context: CheckContext) -> Impact:
+    """Return the outages and the latencies of a history that is being checked."""
+    measured = _MEASURED.setdefault(history, {})
+    key = context.workload, context.main_end_ns, context.concurrency
+    if key not in measured:
+        measured[key] = measure_service(
+            history,
+            end_ns=context.main_end_ns,
+            clients=context.concurrency,
+            kinds=get_kinds(context),
+            slow_consumers=_get_workload(context).slow_consumers,
+        )
+    return measured[key]
+
+
+def get_kinds(context: CheckContext) -> Mapping[str, str]:
+    """Map the names of the operations that are measured to their kinds."""
+    return {**KINDS, **_get_workload(context).operation_kinds}
+
+
+def _get_workload(context: CheckContext) -> Workload | type[Workload]:
+    if context.workload not in registry.list_names("workloads"):
+        return Workload
+    workload: Workload = registry.load("workloads", context.workload)
+    return workload
 
 
 def measure_service(
@@ -26,27 +57,33 @@ def measure_service(
     clients: int = 1,
     kinds: Mapping[str, str] = KINDS,
     background: Collection[str] = (),
+    slow_consumers: bool = False,
 ) -> Impact:
     """Return the outages and the latencies of the operations before `end_ns`, or of all.
 
     `background` names the kinds of fault that belong to the environment, such as a slow link between regions.
+    `slow_consumers` is the attribute of `Workload`.
     """
     end = end_ns or history.end_ns
     start = min(end, history.operations[0].start) if history.operations else end
     faults = [each for each in _list_faults(history, end) if each[0] not in background]
-    frame = Frame(start, end, Spans(span for _, _, span in faults), clients)
-    traffic = sort_traffic(history.operations, end, kinds)
+    frame = Frame(start, end, Spans(span for _, _, span in faults), clients, _find_stopped(history))
+    traffic = sort_traffic(history.operations, frame, kinds)
     traffic.disruptions += [span for kind, _, span in faults if kind == AWAY]
 
     writes = _Side("write", frame, traffic.writes)
     reads = _Side("read", frame, traffic.reads)
-    reads.add_consumers(traffic)
+    if slow_consumers:
+        reads.obstacle = "the consumers are slow on purpose"
+        traffic.transits = [Transit(each.span) for each in traffic.transits]
+    else:
+        reads.add_consumers(traffic)
     outcomes = {"writes": writes.conclude(reads), "reads": reads.conclude(writes)}
     outages = {name: each for name, each in outcomes.items() if isinstance(each, Outage)}
     unmeasured = {name: each for name, each in outcomes.items() if isinstance(each, str)}
 
     disturbed = (*frame.faults, *writes.down, *reads.down)
-    latencies = _measure_latencies(traffic, Spans((span.start, span.end + SETTLING) for span in disturbed))
+    latencies = measure_latencies(traffic, disturbed)
     if not latencies:
         unmeasured["latencies"] = f"no operation succeeded {MIN_SAMPLES} times outside faults"
     return Impact(
@@ -63,11 +100,6 @@ def measure_service(
     )
 
 
-def get_percentile_ms(ordered: Sequence[int], share: float) -> float:
-    """Return the nearest-rank percentile of sorted nanoseconds, in milliseconds."""
-    return round(ordered[max(1, ceil(len(ordered) * share)) - 1] / 1e6, 3)
-
-
 def _list_faults(history: History, end: int) -> Iterable[tuple[str, str, Span]]:
     """Yield the kind, the targets and the time of each fault."""
     if history.faults and not history.injected_faults:
@@ -82,6 +114,14 @@ def _list_faults(history: History, end: int) -> Iterable[tuple[str, str, Span]]:
             yield fault.kind, targets, Span(fault.earliest_start, min(healed, end))
 
 
+def _find_stopped(history: History) -> dict[str, Spans]:
+    stopped: dict[str, list[Span]] = {}
+    for fault in find_fault_intervals(history):
+        for node in fault.targets if fault.pauses_or_stops_target_nodes else ():
+            stopped.setdefault(node, []).append(Span(fault.earliest_start, fault.end or history.end_ns))
+    return {node: Spans(spans) for node, spans in stopped.items()}
+
+
 class _Side:
     """The evidence about the reads, or about the writes."""
 
@@ -91,32 +131,30 @@ class _Side:
         self._requests = list(requests)
         self._stream = Stream(requests, frame)
         self._waits = list(self._stream.find_waits())
-        self._obstacle = ""
+        self.obstacle = ""
 
     def add_consumers(self, traffic: Traffic) -> None:
         """Add the polls that failed, and the acknowledged records that waited for a consumer."""
         deliveries = Stream(traffic.deliveries, self._frame)
         if deliveries.usual > MIN_OUTAGE and self._frame.faults:
-            self._obstacle = "the consumers lag even without a fault"
+            self.obstacle = "the consumers lag even without a fault"
             return
         self._requests += [*traffic.deliveries, *(poll for poll in traffic.polls if not poll.is_empty)]
         planned = Spans((span.start - SECOND, span.end + SECOND) for span in traffic.disruptions)
         for wait in (*Stream(traffic.polls, self._frame).find_waits(), *deliveries.find_waits()):
             start, end = wait.span
-            if not self._frame.faults.overlaps(start - SETTLING, end):
-                if planned or not self._frame.faults:
-                    continue
-            is_planned = planned.overlaps(start, start)
-            self._waits.append(wait._replace(is_proven=wait.is_proven and not is_planned))
+            if self._frame.faults.overlaps(start - SETTLING, end) or (self._frame.faults and not planned):
+                is_planned = planned.overlaps(start, start)
+                self._waits.append(wait._replace(is_proven=wait.is_proven and not is_planned))
 
     @property
     def down(self) -> Spans:
-        return Spans(wait.span for wait in self._waits if wait.is_proven)
+        return Spans((wait.span for wait in self._waits if wait.is_proven), max_gap=MIN_OUTAGE // 2)
 
     def conclude(self, other: _Side) -> Outage | str:
         """Return the outage, or the reason why it was not measured."""
-        if self._obstacle or not self._requests:
-            return self._obstacle or f"the workload has no {self._noun} that shows it"
+        if self.obstacle or not self._requests:
+            return self.obstacle or f"the workload has no {self._noun} that shows it"
         down = self.down
         partial = Spans(self._stream.find_partial(down))
         both = Spans((*down, *partial))
@@ -156,21 +194,3 @@ class _Side:
             candidates = [tried[unit]] if unit and unit in tried else tried.values()
             if not any(spans.overlaps(start + margin, end - margin) for spans in candidates):
                 yield Span(start, end)
-
-
-def _measure_latencies(traffic: Traffic, disturbed: Spans) -> tuple[Latency, ...]:
-    samples: list[tuple[str, list[int]]] = []
-    for requests in (traffic.writes, traffic.reads):
-        by_name: dict[str, list[int]] = {}
-        for request in requests:
-            if request.error is None and not disturbed.overlaps(request.start, request.end):
-                by_name.setdefault(request.name, []).append(request.end - request.start)
-        samples += sorted(by_name.items(), key=lambda each: -len(each[1]))
-    results = [end - start for start, end in traffic.results if not disturbed.overlaps(start, end)]
-    samples.insert(0 if traffic.has_pipeline else len(samples), (END_TO_END, results))
-    return tuple(_summarize(name, sorted(times)) for name, times in samples if len(times) >= MIN_SAMPLES)
-
-
-def _summarize(name: str, ordered: list[int]) -> Latency:
-    median, high = get_percentile_ms(ordered, 0.5), get_percentile_ms(ordered, 0.99)
-    return Latency(operation=name, median_ms=median, p99_ms=high, samples=len(ordered))

@@ -15,13 +15,13 @@ class Span(NamedTuple):
 
 
 class Spans:
-    """The union of some intervals."""
+    """The union of some intervals. Gaps up to `max_gap` are closed."""
 
-    def __init__(self, spans: Iterable[tuple[int, int]] = ()) -> None:
+    def __init__(self, spans: Iterable[tuple[int, int]] = (), max_gap: int = 0) -> None:
         self._starts: list[int] = []
         self._ends: list[int] = []
         for start, end in sorted(spans):
-            if self._ends and start <= self._ends[-1]:
+            if self._ends and start <= self._ends[-1] + max_gap:
                 self._ends[-1] = max(self._ends[-1], end)
             elif start <= end:
                 self._starts.append(start)

@@ -89,6 +89,7 @@ class HotKey(OneTopic, ReadsLogBack):
         make_partition_count_setting("hot-key", TOPIC, 4),
         workload("hot-key.poll.records", 15, "Maximum number of records per poll", minimum=1, maximum=1_000),
     )
+    slow_consumers = True
     checkers = ("skew", "log", "liveness", "availability")
     default_rate = 80.0
     default_concurrency = 8

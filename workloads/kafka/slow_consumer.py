@@ -61,6 +61,7 @@ class SlowConsumer(SoleConsumers, ReadsLogBack):
             maximum=1_000,
         ),
     )
+    slow_consumers = True
     checkers = ("delivery", "log", "liveness", "availability")
     default_rate = 60.0
     default_concurrency = 5

@@ -145,7 +145,7 @@ def check_and_explain(
     if history.operations and spec.workload in registry.list_names("workloads"):
         warnings = list(result.warnings)
         with explaining(warnings):
-            result.impact = measure_impact(spec, system, history, context, result.results, recording.phases)
+            result.impact = measure_impact(spec, system, history, context, result, recording.phases)
         result.warnings = tuple(warnings)
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version

@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import msgspec
 
 from ...api import registry
 from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
 from ...api.history.history import History
-from ...api.impact import MAX_MEASURES, Impact
-from ...api.results import Result
+from ...api.impact import END_TO_END, MAX_MEASURES, Impact, Latency
+from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.system import System
 from ...impact.loss import measure_loss
-from ...impact.service import measure_service
-from ...impact.traffic import KINDS
+from ...impact.service import get_kinds, measure_run
 from ..recording import Phases
+from .verdict import RunResult
 
 
 def measure_impact(
@@ -25,19 +23,27 @@ def measure_impact(
     system: System,
     history: History,
     context: CheckContext,
-    results: Sequence[Result],
+    result: RunResult,
     phases: Phases,
 ) -> Impact:
     workload = registry.load("workloads", spec.workload)
     config = fill_default_settings(workload, fill_default_settings(system, spec.config))
-    kinds = {**KINDS, **workload.operation_kinds}
-    service = measure_service(history, end_ns=context.main_end_ns, clients=spec.concurrency, kinds=kinds)
-    loss = measure_loss(history, results, service, is_read_back=phases.read_back_ns is not None, kinds=kinds)
-    own = workload.measure(history, msgspec.structs.replace(context, config=config), results)
+    service = measure_run(history, context)
+    # A final phase may also write, and a write that it aborts leaves `read_back_ns` unset.
+    is_read_back = phases.read_back_ns is not None or (
+        result.verdict is Verdict.VALID and not result.unread_because
+    )
+    loss = measure_loss(history, result.results, service, is_read_back=is_read_back, kinds=get_kinds(context))
+    # Only the checker of an application knows which output belongs to which input.
+    whole = [
+        msgspec.convert(r.measures[END_TO_END], Latency) for r in result.results if END_TO_END in r.measures
+    ]
+    own = workload.measure(history, msgspec.structs.replace(context, config=config), result.results)
     return msgspec.structs.replace(
         service,
         loss=None if isinstance(loss, str) else loss,
         unmeasured={"loss": loss, **service.unmeasured} if isinstance(loss, str) else service.unmeasured,
+        latencies=(*whole, *service.latencies),
         measures=tuple(own[:MAX_MEASURES]),
         simulated=registry.is_simulated(spec.backend),
         timeouts=dict(system.list_short_timeouts(config, workload.get_required_capabilities(config))),

@@ -139,7 +139,7 @@ class _ControlRuns:
         return msgspec.structs.replace(suspect, weighed=AblationResult(safe, silent=False))
 
     def _run_with_safe_settings(self, safe: Mapping[str, Any]) -> RunResult | None:
-        """Return the result of a run with the `safe` settings, or None if it is rejected or over the limit."""
+        """Return the result with the `safe` settings, or None if the run is rejected or over the limit."""
         asked = repr(sorted(safe.items()))
         if asked not in self._found and len(self._found) < MAX_CONTROL_RUNS:
             self._found[asked] = repeat_with_settings(self._plan, {**self._plan.spec.settings, **safe})
