@@ -58,8 +58,14 @@ types: $(VENV)/installed
 test: $(VENV)/installed
 	$(PYTEST)
 
+# Each part collects and runs its own test files. With three parts, two cores stay busy until the second ends.
+PARTS ?= 3
+test-part-%: $(VENV)/installed
+	$(PYTEST) --files $*/$(PARTS)
+
 check: $(VENV)/installed
-	$(MAKE) --no-print-directory --jobs=2 --keep-going test types lint
+	$(MAKE) --no-print-directory --jobs=$$(($(PARTS) + 1)) --keep-going --output-sync \
+		$(addprefix test-part-,$(shell seq $(PARTS))) lint types
 
 # The test files that have a marker. Collecting all the others would take half a minute in each process.
 marked = $$(grep -rl --include='test_*.py' --exclude-dir=released mark.$(1) tests | sort)

@@ -74,3 +74,8 @@ def test_the_make_target_accepts_a_list_of_passed_tests(tmp_path):
     command = ["make", "--assume-old=.venv/installed", "campaign", *variables]
     done = subprocess.run(command, cwd=Path(__file__).parents[1], capture_output=True, text=True)
     assert (done.returncode, done.stdout.count("@pytest.mark.campaign")) == (0, 3), done.stderr
+
+
+def test_a_file_belongs_to_one_part(run):
+    found = [run("--files", f"{number}/2", "-k", "passing")[1] for number in (1, 2)]
+    assert sorted(found, key=len) == [{}, {"passing": "PASSED"}]

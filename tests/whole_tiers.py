@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from chaos_harness.harness.run.planning.config_parsing import parse_shard
 def pytest_addoption(parser):
     parser.addoption("--no-skips", action="store_true", help="fail a skipped test, unless it is `may_skip`")
     parser.addoption("--shard", metavar="I/N", help="run only the Ith of N parts of the selected tests")
+    parser.addoption("--files", metavar="I/N", help="collect only the Ith of N parts of the test files")
     parser.addoption(
         "--passed", type=Path, metavar="FILE", help="omit the tests in FILE, and add those that pass"
     )
@@ -22,8 +24,28 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     if config.getoption("--no-skips"):
         config.pluginmanager.register(NoSkips())
+    if part := config.getoption("--files"):
+        config.pluginmanager.register(FilePart(*read_shard(part)))
     if config.getoption("--shard") or config.getoption("--passed"):
         config.pluginmanager.register(Remainder(config))
+
+
+def read_shard(text):
+    try:
+        return Shard(*parse_shard(text))
+    except UserError as error:
+        raise pytest.UsageError(str(error)) from None
+
+
+class FilePart:
+    """Divides the files before their collection, which each worker of pytest-xdist would repeat in full."""
+
+    def __init__(self, number, count):
+        self.number, self.count = number, count
+
+    def pytest_ignore_collect(self, collection_path):
+        is_foreign = zlib.crc32(collection_path.name.encode()) % self.count != self.number - 1
+        return True if is_foreign and collection_path.match("test_*.py") else None
 
 
 class NoSkips:
@@ -55,10 +77,7 @@ class Remainder:
     """Selects the tests of one shard that have not passed yet."""
 
     def __init__(self, config):
-        try:
-            self.shard = Shard(*parse_shard(config.getoption("--shard") or "1/1"))
-        except UserError as error:
-            raise pytest.UsageError(str(error)) from None
+        self.shard = read_shard(config.getoption("--shard") or "1/1")
         self.path = config.getoption("--passed")
         self.is_worker = hasattr(config, "workerinput")
         self.succeeded = set()
