@@ -107,3 +107,16 @@ def test_example_runs(command, tmp_path):
     done = run(command, tmp_path)
     assert done.returncode == code, done.stdout + done.stderr
     assert text in done.stdout
+
+
+def test_the_figures_of_performance_are_those_of_the_measurements():
+    readme, results = ((ROOT / name).read_text() for name in ("README.md", "benchmarks/RESULTS.md"))
+    for quoted, measured in [
+        (r"three brokers in about (\d+)", r"report, release \S+ takes ([\d.]+)"),
+        (r"transactions in about (\d+)", r"\| `list-append` \| ([\d.]+)"),
+        (r"needs about (\d+)", r"Elle \S+ took ([\d.]+)"),
+    ]:
+        assert int(re.search(quoted, readme)[1]) == round(float(re.search(measured, results)[1]))
+    rows = re.findall(r"(?m)^\| (?:Broker|Quorum store) \| (\d+) \| [\d.]+ \| \d+ \| (\d+) \|$", results)
+    entries, exposed = (sum(map(int, column)) for column in zip(*rows, strict=True))
+    assert f"expose {exposed} of the {entries} " in readme

@@ -142,6 +142,8 @@ def test_anomaly_gets_its_root_cause(habit: str, watched: bool) -> None:
         inputs = " ".join(str(n) for n in range(1, INPUTS + 1))
         for anomaly in run(inputs, consumer.outputs, hit=INPUTS + 1, events=events).anomalies:
             # An early commit is observed, and the timer behind it is a possibility.
-            possible = anomaly.data.get("possible_causes", ())
-            found.add((anomaly.name, "auto-commit" if "auto-commit" in possible else list_codes(anomaly)[0]))
+            codes = list_codes(anomaly)
+            if habit == "commits by a timer" and anomaly.name == "lost-output":
+                assert codes.pop(0) == anomaly.cause == "committed-first"
+            found.add((anomaly.name, codes[0]))
     assert found == {*HABITS[habit].items()}
