@@ -159,7 +159,7 @@ This page lists every name that `chaos_harness` exports, with its signature. Imp
 top-level package, as in `from chaos_harness import Checker`. For examples, see
 [Run tests from pytest or Python](../guides/python.md)."""
 API_SECTIONS = {
-    "Running tests": "app check cluster run Running RunResult Spec schedules specs UserError",
+    "Running tests": "app check check_limits cluster run Running RunResult Spec schedules specs UserError",
     "Testing asyncio code": "simulated Simulation SimulatedCluster running",
     "Histories, checkers and results": (
         "History Op Operation Checker CheckContext Result Verdict Anomaly Blame Cause Row Severity"

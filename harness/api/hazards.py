@@ -79,6 +79,11 @@ class UnshownHazard(msgspec.Struct, frozen=True, kw_only=True):
     shown_as: str = ""
     """The name that the anomaly has in the workload of `command`."""
 
+    @property
+    def setting(self) -> str:
+        """The name of the setting on which the anomaly would be blamed."""
+        return self.settings[0].partition("=")[0]
+
     def describe(self) -> str:
         claim = f"{' with '.join(self.settings)} permits {self.anomalies[0]}"
         if self.shown_as not in ("", self.anomalies[0]):

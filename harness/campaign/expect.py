@@ -78,7 +78,7 @@ class Expectation(msgspec.Struct, frozen=True):
         excuses nothing more severe, because a test that tolerates duplicates must still fail on a loss.
         """
         causes = [(each.name, setting) for each in findings for setting in each.settings or () if setting]
-        causes += [(name, each.settings[0].partition("=")[0]) for each in unshown for name in each.anomalies]
+        causes += [(name, each.setting) for each in unshown for name in each.anomalies]
         worst = {name: get_anomaly_definition(name).severity for name in self.may}
         worst |= {name: Severity.LOST for group in self.must for name in group}
         unsafe = {(setting, worst[name]) for name, setting in causes if name in worst}

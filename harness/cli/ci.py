@@ -9,13 +9,14 @@ import os
 import time
 from collections import Counter
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 
 import click
 import msgspec
 from click.core import ParameterSource
 
-from ...reports.hooks import report_or_remove, write_unless_valid
+from ...reports.hooks import report_or_remove, try_write_report, write_unless_valid
 from ..api import registry
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
@@ -25,6 +26,7 @@ from ..campaign.ci import corpus, run, suite
 from ..campaign.ci.searches import run_search_of_test
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
+from ..campaign.limits import Limit
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine
 from ..campaign.shard import Shard
@@ -107,7 +109,8 @@ def command(
     with progress:
         with ProcessPool(jobs, of_command=True) as pool:
             root = series.out.resolve()
-            engine = series.create_engine(pool, root=root, after=delete_or_report, start_errors=[])
+            after = partial(delete_or_report, limits=[each for test in tests for each in test.parse_limits()])
+            engine = series.create_engine(pool, root=root, after=after, start_errors=[])
             gate = run.SuiteRunner(
                 asked,
                 tuple(test for test in tests if test.explore is None),
@@ -170,13 +173,15 @@ def _apply_suite_defaults(series: SeriesOptions, asked: suite.Suite, path: Path)
     )
 
 
-def delete_or_report(outcome: Outcome) -> tuple[str, ...]:
+def delete_or_report(outcome: Outcome, limits: Iterable[Limit] = ()) -> tuple[str, ...]:
     """Delete the directory of a valid run, to save disk space on CI machines. Write the report for any
-    other run.
+    other run, and for one that exceeds one of the `limits`.
     """
     import shutil
 
     if outcome.folder is not None and outcome.result.verdict is Verdict.VALID:
+        if (impact := outcome.result.impact) and any(limit.is_exceeded(impact) for limit in limits):
+            return try_write_report(outcome.folder)[1]
         shutil.rmtree(outcome.folder, ignore_errors=True)
         return ()
     return write_unless_valid(outcome)
@@ -219,7 +224,7 @@ def _record_failures(
     by_name = {test.name: test for test in tests}
     for answer in answers:
         test = by_name.get(answer.name)
-        if test is None or not answer.failures:
+        if test is None or not answer.failures or not answer.failures[0].unexpected:
             continue
         if not registry.is_simulated(test.backend):
             print_warning(

@@ -11,11 +11,12 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..api.errors import UserError
-from ..campaign.definition import AtLeastOne, Test, parse_test_options
+from ..campaign.definition import AtLeastOne, parse_test_options
+from ..campaign.limits import GateTest
 from ..campaign.resolution import Resolution, build_test_from_user_options
 
 
-class RunOptions(Test, frozen=True, kw_only=True):
+class RunOptions(GateTest, frozen=True, kw_only=True):
     """A test description plus `cores`, the number of parallel runs. None means all cores."""
 
     cores: AtLeastOne | None = None

@@ -28,6 +28,7 @@ from ..api import registry
 
 if TYPE_CHECKING:
     from ..api.spec import Spec
+    from ..campaign.limits import GateTest
     from ..campaign.resolution import Resolution
     from ..campaign.tally import Summary
     from .live_cluster import Running
@@ -160,6 +161,7 @@ class Chaos:
         `time_limit` (seconds, or text such as "30s"), `settings` (a mapping), `bugs`, `on`, `profile`,
         `schedule` (a file), …; and `cores`. With `expect`, the test fails unless these anomalies are found,
         and any other is blamed on the same setting; with `situations`, unless some run has reached each.
+        Limits such as `max_loss` and `max_outage`, and `fail_on_not_shown`, are as in `chaos.toml`.
         """
         __tracebackhide__ = True
         from ..campaign.resolution import build_test_from_user_options
@@ -193,13 +195,15 @@ class Chaos:
             test = report_defaults_and_warnings(
                 resolve(options, RunOptions(), defaults=self._options, overrides=overrides, kind="option")
             )
-            spec = test.to_run_spec()
+            spec, expected = test.to_run_spec(), test.complete_expectation()
         except UserError as error:
             raise pytest.UsageError(f"{caller}: {error}") from None
         seeds = range(test.seed, test.seed + (self._seeds or test.seeds))
-        return self._run_seeds_and_assert_verdict(
-            spec, seeds, test.expect, test.cores, situations=test.situations
+        summary = self._run_seeds_and_assert_verdict(
+            spec, seeds, expected, test.cores, situations=test.situations
         )
+        _assert_limits(test, summary)
+        return summary
 
     def replay(
         self, spec: str | Path | Spec, *, seeds: int = 1, times: int = 1, expect: Iterable[str] = ()
@@ -258,6 +262,8 @@ class Chaos:
             decide_runs,
             describe_expectation,
             format_as_key,
+            list_findings,
+            resolve_expectation,
             validate_expected_anomalies,
         )
         from ..campaign.runs import list_advice_of_series
@@ -291,9 +297,29 @@ class Chaos:
                 pytrace=False,
             )
         remarks = [entry for entry in list_advice_of_series(summary.runs) if not entry.anomalies]
-        if lines := format_entries(remarks) + format_hazards(summary.not_shown or ()):
+        lines = format_entries(remarks) + format_hazards(summary.not_shown or ())
+        if any(map(resolve_expectation(expected, summary.runs).is_related, list_findings(summary.runs))):
+            lines.append(str(describe_expectation(summary, expected)))
+        if lines:
             self._show_remarks("\n".join(lines))
         return summary
+
+
+def _assert_limits(test: GateTest, summary: Summary) -> None:
+    __tracebackhide__ = True
+    from ...reports.hazards import format_hazards
+    from ...reports.hooks import try_write_report
+    from ..campaign.expected_results import resolve_expectation
+
+    limits = test.check_limits(summary.runs, resolve_expectation(test.complete_expectation(), summary.runs))
+    if limits:
+        return
+    details = format_hazards(summary.not_shown or ())
+    for run in summary.runs:
+        if run.seed == limits.seed and run.dir:
+            try_write_report(Path(run.dir))
+            details = [_format_stored_run_summary(Path(run.dir))]
+    pytest.fail("\n".join([limits.reason, *details]), pytrace=False)
 
 
 def format_failure_message(summary: Summary, expectation: str | None = None) -> str:

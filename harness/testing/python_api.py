@@ -1,4 +1,4 @@
-"""The Python entry points `chaos_harness.run`, `chaos_harness.app` and `chaos_harness.check`."""
+"""The Python entry points `run`, `app`, `check` and `check_limits` of `chaos_harness`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ from ..api.results import Verdict, merge_results
 from ..api.spec import Spec
 from ..app.front_end import build_app_test
 from ..app.options import split_app_options
+from ..campaign.expected_results import resolve_expectation
+from ..campaign.limits import KEYS, GateTest, LimitCheck
 from ..campaign.resolution import build_test_from_user_options
+from ..campaign.runs import summarize_run
 from ..histories.mapping.model import HistoryMapping, convert_to_history_mapping
 from ..run.checking.check_history import check_history, find_checkers_for_model
 from ..run.checking.check_options import reject_unused_options
@@ -30,6 +33,7 @@ from ..run.checking.verdict import RunResult
 from ..run.planning.plan import resolve_plan
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
+from ..run.stored.outcome import Outcome
 from .check_result import CheckResult, make_check_result
 from .pytest_options import RunOptions, report_defaults_and_warnings
 
@@ -61,7 +65,39 @@ def run(*, out: str | Path | None = None, **options: Any) -> RunResult:
     )
 
 
+def check_limits(
+    *results: RunResult,
+    max_loss: int | str | None = None,
+    max_outage: float | str | None = None,
+    max_write_outage: float | str | None = None,
+    max_read_outage: float | str | None = None,
+    fail_on_not_shown: bool = False,
+) -> LimitCheck:
+    """Compare the loss and the outages of runs with limits, as `chaos ci` does.
+
+        result = chaos_harness.run(workload="produce", nemesis="leader-kill")
+        assert chaos_harness.check_limits(result, max_outage="10s", max_loss=0)
+
+    `max_loss` is a number of writes, or a time such as "2s". The returned value has a `verdict` and a
+    `reason`, and is truthy only if everything was measured and within the limits. It does not cover the
+    verdicts of the runs. Raises `UserError` if a limit is invalid, or if there is no result or no limit.
+    """
+    test = GateTest(
+        max_loss=max_loss,
+        max_outage=max_outage,
+        max_write_outage=max_write_outage,
+        max_read_outage=max_read_outage,
+        fail_on_not_shown=fail_on_not_shown,
+    )
+    if not (results and (test.parse_limits() or fail_on_not_shown)):
+        raise UserError("chaos_harness.check_limits: pass at least one result and one limit")
+    runs = [summarize_run(Outcome(Spec(seed=result.seed), result, None)) for result in results]
+    return test.check_limits(runs, resolve_expectation(test.complete_expectation(), runs))
+
+
 def _reject_series_options(options: Mapping[str, Any]) -> None:
+    for limit in sorted(KEYS & {name.replace("-", "_") for name in options}):
+        raise UserError(f"chaos_harness.run: pass '{limit}' to chaos_harness.check_limits, with the result")
     for several in {"seeds", "runs", "cores", "expect", "situations", "sometimes"} & {*options}:
         raise UserError(
             f"chaos_harness.run: '{several}' applies to multiple runs: "

@@ -100,12 +100,13 @@ if TYPE_CHECKING:
     from chaos_harness.harness.testing.live_cluster import cluster as cluster
     from chaos_harness.harness.testing.python_api import app as app
     from chaos_harness.harness.testing.python_api import check as check
+    from chaos_harness.harness.testing.python_api import check_limits as check_limits
     from chaos_harness.harness.testing.python_api import run as run
     from chaos_harness.harness.testing.strategies import schedules as schedules
     from chaos_harness.harness.testing.strategies import specs as specs
 
 HOMES = {
-    "harness.testing.python_api": "app check run",
+    "harness.testing.python_api": "app check check_limits run",
     "harness.api.active_fault": "ActiveFault",
     "harness.api.anomalies": "Cause Row Severity",
     "harness.api.capabilities": "Compacted DefiniteFailure Indeterminate Progress Read",

@@ -36,6 +36,7 @@ from ..expected_results import (
     list_findings,
     resolve_expectation,
 )
+from ..limits import LimitCheck
 from ..nearby_runs import NearbySearch
 from ..process_pool import After
 from ..runs import (
@@ -59,7 +60,7 @@ SEARCH_SHARE = 0.5
 
 
 class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
-    """A run with an anomaly that its test does not expect."""
+    """A run with an anomaly that its test does not expect, or one that exceeds a limit."""
 
     run: RunLine
     repro: str
@@ -291,7 +292,8 @@ class SuiteRunner:
 
         def record_run_and_report_progress(test: Test, run: RunLine) -> None:
             runs[test.name].append(run)
-            if watches[test.name].has_failed(run):
+            is_exceeded = run.impact and any(limit.is_exceeded(run.impact) for limit in test.parse_limits())
+            if watches[test.name].has_failed(run) or is_exceeded:
                 self._engine.record_failure()
             self._observe(sum(map(len, runs.values())), total, run)
 
@@ -307,6 +309,15 @@ class SuiteRunner:
         surprising = [run for run in runs if expected.list_unexpected(run.anomalies)]
         failures = tuple(add_details(self._rerun_failing_seed(test, run), expected) for run in surprising[:3])
         outcome, reason = _decide_test_outcome(test, runs, tally, expected)
+        limits = test.check_limits(runs, expected)
+        if runs and limits.reason:
+            outcome, reason = _apply_limits(outcome, reason, limits)
+        deciding = [run for run in runs if run.seed == limits.seed]
+        if deciding and limits.verdict is Verdict.INVALID and deciding[0] not in surprising[:3]:
+            repro = _format_reproduction_command(
+                test.to_run_spec(limits.seed), deciding[0], test.schedule_file
+            )
+            failures += (add_details(FailedRun(run=deciding[0], repro=repro, again=""), expected),)
         # Only a budget is a request to decide a test on some of its seeds.
         is_aborted = self._engine.interrupted or self._engine.has_failed_fast or self._engine.start_errors
         if is_aborted and len(runs) < test.seeds and outcome == PASSED:
@@ -322,7 +333,7 @@ class SuiteRunner:
             else (f"{len(runs)} of {test.seeds} seeds: {self._describe_early_stop()}",)
         )
         if outcome == UNKNOWN:
-            idle = [run for run in runs if run.verdict is Verdict.UNKNOWN][:1]
+            idle = [run for run in runs if run.verdict is Verdict.UNKNOWN][:1] or deciding
             notes += tuple(
                 "reproduce: "
                 f"{_format_reproduction_command(test.to_run_spec(run.seed), run, test.schedule_file)}"
@@ -449,6 +460,13 @@ def _decide_test_outcome(
         return PASSED, f"found as expected: {expected.describe_found(findings)}"
     reason = f"no anomaly in {format_count(len(runs) - len(unknown), 'run')}"
     return PASSED, f"{reason}; {len(unknown)} inconclusive, which is allowed" if unknown else reason
+
+
+def _apply_limits(outcome: str, reason: str, limits: LimitCheck) -> tuple[str, str]:
+    """Return the worse of a test's outcome and that of its limits, with the deciding reason first."""
+    if limits or outcome == FAILED:
+        return outcome, f"{reason}; {limits.reason}"
+    return FAILED if limits.verdict is Verdict.INVALID else UNKNOWN, f"{limits.reason}; {reason}"
 
 
 def _format_reproduction_command(spec: Spec, run: RunLine, schedule_file: str = "") -> str:

@@ -40,9 +40,9 @@ from ...api.settings import ANY
 from ...files.text import read_text, read_toml
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
 from ...run.planning.plan import resolve_plan
-from .. import definition as campaign
 from ..expect import parse_expected_anomalies
 from ..explore.branching.start import find_reason_against_branching
+from ..limits import GateTest
 from ..resolution import Resolution, build_test_from_user_options
 
 OWN_FILE = "chaos.toml"
@@ -51,7 +51,7 @@ SECTION = "tool.chaos"
 CORPUS = "chaos-corpus"
 
 
-class Test(campaign.Test, frozen=True, kw_only=True):
+class Test(GateTest, frozen=True, kw_only=True):
     """One test in a suite: the options of `chaos test`, plus options that apply only to `chaos ci`."""
 
     name: str
@@ -140,7 +140,8 @@ def load_suite(
     _validate_suite(suite, path)
     for resolution in found:
         report(resolution)
-    return suite
+    completed = (msgspec.structs.replace(test, expect=test.complete_expectation()) for test in suite.tests)
+    return msgspec.structs.replace(suite, tests=tuple(completed))
 
 
 def _distribute_seed(given: Mapping[str, Any], override: int | None) -> dict[str, Any]:
@@ -238,6 +239,10 @@ def _validate_suite(suite: Suite, path: Path) -> None:
             if names.count(test.name) > 1:
                 raise UserError("another test has the same name")
             parse_expected_anomalies(test.expect, known)
+            if (test.parse_limits() or test.fail_on_not_shown) and test.explore is not None:
+                raise UserError(
+                    "explore: a search checks no limits or hazards: move them to a test with seeds"
+                )
             spec = test.to_run_spec()
             if test.explore is not None:
                 parse_duration_ms(str(test.explore), "explore")

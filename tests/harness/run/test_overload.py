@@ -12,6 +12,7 @@ from chaos_harness.harness.api.history.history import convert_event_to_json_obje
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import suite
 from chaos_harness.harness.campaign.ci.run import _decide_test_outcome
+from chaos_harness.harness.campaign.expect import parse_expected_anomalies
 from chaos_harness.harness.campaign.expected_results import compute_exit_code
 from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.campaign.tally import Summary, Tally
@@ -69,7 +70,10 @@ def test_an_expected_anomaly_does_not_hide_an_unproven_one(also, code, outcome):
     expected = (*(each.name for each in run.anomalies), *also)
     assert compute_exit_code(Summary(verdict=run.verdict, reason=None, runs=(run,)), expected) == code
     test = suite.Test(name="gate", expect=expected, seeds=1, nemesis="none")
-    assert _decide_test_outcome(test, [run], Tally.from_runs([run]), [])[0] == outcome
+    assert (
+        _decide_test_outcome(test, [run], Tally.from_runs([run]), parse_expected_anomalies(expected))[0]
+        == outcome
+    )
 
 
 @pytest.mark.parametrize(
