@@ -9,7 +9,7 @@ PROFILE ?= large
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
-	check-compose check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
+	check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -105,6 +105,10 @@ campaign: $(VENV)/installed
 # `chaos compose` on every variant of a small project. It needs Docker Compose, and root for the power loss.
 check-compose: $(VENV)/installed
 	$(PYTEST) --timeout 900 -m real tests/harness/compose
+
+# The clusters in examples/clusters/. They need root, Patroni, PostgreSQL, etcd, HAProxy, Galera and Redis.
+check-failovers: $(VENV)/installed
+	$(PYTEST) --timeout 900 -m real tests/end_to_end/test_failovers.py
 
 # The programs and data of all releases. Those of `chaos compose` need Docker Compose and Redis.
 check-released: $(VENV)/installed

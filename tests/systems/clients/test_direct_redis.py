@@ -169,3 +169,16 @@ def test_client_returns_to_its_own_node(monkeypatch):
         await client.close()
 
     assert asyncio.run(play({"GET": None}, read_three_times)) == (None, "GET GET", "GET")
+
+
+@pytest.mark.parametrize(("reply", "role"), [("+OK", "primary"), ("-ERR not the leader", "follower")])
+def test_node_without_a_role_leads_only_if_it_accepts_writes(reply, role):
+    def act(protocol, cluster, config):
+        return protocol.read_role(cluster.address("a", ""), config)
+
+    assert asyncio.run(play({"SET": reply}, act))[0] == role
+
+
+def test_read_at_any_node_asks_for_its_own_copy_before_it_follows_a_redirect():
+    outcome = call({"GET": "-MOVED 0 b:1"}, "get", "k", settings={"redis.reads": "any"})
+    assert outcome == ((1, None), "GET READONLY GET", "GET")

@@ -3,12 +3,16 @@
 import random
 from pathlib import Path
 
+from chaos_harness.harness.adapters.single_file.diagnostics import describe_idle_nodes
 from chaos_harness.harness.adapters.single_file.node_observations import ClientObservations
 from chaos_harness.harness.adapters.single_file.system import SingleFileSystem
-from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.adapters.single_file.view import ProtocolView
+from chaos_harness.harness.api.history.history import History, HistoryWriter
+from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.selectors import parse_node_selector, resolve_selector_to_hosts
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.topology import Topology
+from chaos_harness.harness.api.wire_protocol import Shard
 
 
 def strike_leader(tmp_path: Path, nodes: int) -> tuple[list[str], str]:
@@ -41,3 +45,22 @@ def test_a_rejection_shows_no_leader_if_followers_accept_writes() -> None:
         learned.record_response("put", node, taken=True)
     learned.record_response("put", "n1", taken=False)
     assert learned.leader is None
+
+
+def test_faults_visit_the_shards_that_hold_data() -> None:
+    learned = ClientObservations()
+    learned.shards = tuple(Shard((f"n{i}", f"n{i + 3}")) for i in (1, 2, 3))
+    view = ProtocolView(Topology(()), learned, None)
+    for node in ("n1", "n2", "n3", "n5"):
+        view.observe(NodeEvent(0, node, "state", {"role": "primary"}))
+    writer = HistoryWriter(None, lambda: 0)
+    for node in ("n1", "n5", "n5"):
+        writer.append(0, "invoke", "add")
+        writer.append(0, "ok", "add", extra={"node": node})
+    hit = []
+    for _ in range(3):
+        view.choose_shard(writer.ops)
+        hit.append(view.select("leader", "store") + view.select("followers", "store"))
+    assert hit == [("n5", "n2"), ("n1", "n4"), ("n5", "n2")]
+    [note] = describe_idle_nodes(learned.shards, writer.to_history())
+    assert note.startswith("n3 and n6 served none")

@@ -1,0 +1,112 @@
+"""The keys with which an adapter describes its deployment, as far as a plan shows them."""
+
+import random
+
+import pytest
+
+from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.fitting_defaults import choose_size
+from chaos_harness.harness.faults.kinds.partition import get_links_cut_by_partition
+from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.run.stored.repro import format_repro_command
+
+SERVICES = 'services.front.start = "true {port} {n1} {n3.port}"\nservices.dcs.start = "true {port}"\n'
+
+
+@pytest.fixture
+def plan(tmp_path):
+    def resolve(text, suffix="toml", **options):
+        file = tmp_path / f"store.{suffix}"
+        file.write_text(f'protocol = "redis"\nstart = "true {{port}}"\n{text}')
+        options = {"workload": "register", "nemesis": "leader-kill", "backend": "local"} | options
+        return resolve_plan(Spec(system=str(file), **options))
+
+    return resolve
+
+
+@pytest.mark.parametrize("suffix", ["toml", "py"])
+def test_size(plan, suffix):
+    assert choose_size(plan("nodes = 6", suffix).system)[0] == 6
+
+
+def test_reproduce_command_keeps_three_nodes(plan):
+    assert "--nodes 3" in format_repro_command(plan("").spec)
+
+
+def test_label_of_an_older_adapter_does_not_shrink_its_cluster(plan):
+    assert choose_size(plan("get = put = ready = print", "py").system) is None
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "nodes = ['a']\nproxy = 'http://localhost'\ndef recover(): pass",
+        "nodes = 5\ndef promote(node): pass\ndef lead(node): promote(nodes)",
+        "admin_actions = ['promote', 'recover']\npromote = recover = lambda node: None",
+    ],
+)
+def test_older_adapter_keeps_its_names(plan, text):
+    system = plan(text, "py").system
+    assert not any((system.node_count, system.proxy, system.recovery, system.changes))
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("nodes = 0", "at least 1"),
+        ('proxy = "front"', "services.front"),
+        (SERVICES + 'proxy = "frnt"', "unknown service"),
+        ('without_data = ["n4"]', "unknown node"),
+        ('without_data = ["n1", "n2", "n3"]', "must hold data"),
+        ('promote = "true {prot}"', "unknown placeholder"),
+        ('recover = "no-such-program {n2_data}"', "was not found"),
+        ("recover_offline = true", "needs `recover`"),
+    ],
+)
+def test_bad_key(plan, text, error):
+    with pytest.raises(UserError, match=error):
+        plan(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "limits", "is_required"),
+    [
+        ("", {60_000}, False),
+        ("failover = true", {60_000}, True),
+        ("failover = 40", {120_000}, True),
+        ("failover = false", set(), False),
+        ('promote = "true"', set(), False),
+    ],
+)
+def test_failover(plan, text, limits, is_required):
+    made = plan(text)
+    assert {each.timeout_ms for fault in made.schedule.faults for each in fault.end_conditions} == limits
+    assert made.spec.config["failover.required"] is is_required
+
+
+def test_run_of_an_earlier_release_holds_no_fault(plan):
+    assert not any(fault.conditions for fault in plan("", chaos_version="0.11.0").schedule.faults)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_first_partition_leaves_the_leader_its_clients(plan, seed):
+    first = plan("", nemesis="partition", seed=seed).schedule.faults[0]
+    assert (first.selector, first.params["shape"], first.params["clients"]) == (
+        "leader(store)",
+        "isolate",
+        False,
+    )
+
+
+def test_proxy_is_a_client_of_the_nodes(plan):
+    topology = plan(SERVICES + 'proxy = "front"').topology
+
+    def cut_from(host, target, **params):
+        links = get_links_cut_by_partition([target], topology, params, random.Random(0))
+        return {to for source, to in links if source == host}
+
+    assert cut_from("n1", "n1") == {"n2", "n3", "dcs"}
+    assert cut_from("front", "n1", clients=True) == {"n1"}
+    assert cut_from("front", "n1", shape="sides") == {"n2", "n3"}
+    assert cut_from("front", "client-0") == {"client-0"}
