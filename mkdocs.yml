@@ -100,6 +100,7 @@ nav:
       - Models of Kafka's releases: reference/kafka-models.md
       - Notes on the servers: reference/servers.md
       - Protocols: reference/protocols.md
+      - Replicated clusters: reference/clusters.md
       - Starting servers: reference/adapter-start.md
       - Reference for chaos app: reference/applications.md
       - Causes in chaos app: reference/app-causes.md
