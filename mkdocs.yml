@@ -84,6 +84,7 @@ nav:
       - Kafka clients compared: reference/kafka-clients.md
       - Measurements: benchmarks/RESULTS.md
   - Reference:
+      - Loss, outages and latency: reference/measures.md
       - What works with each command: reference/features.md
       - Engines for Compose: reference/compose-engines.md
       - Commands: reference/commands.md

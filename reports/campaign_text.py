@@ -19,7 +19,8 @@ from ..harness.run.stored.outcome import load_stored_run_outcome
 from .advice import format_entries
 from .checklist import describe_omitted_scenarios, format_checklist_totals
 from .hazards import format_hazards
-from .terminal import format_anomaly, format_blame, format_driver_hint, format_faultless_hint
+from .impact import describe_worst
+from .terminal import format_anomaly, format_blame, format_cost, format_driver_hint, format_faultless_hint
 from .tested import describe_faults_reads_and_load
 
 COLOURS = {Verdict.VALID: "green", Verdict.INVALID: "red", Verdict.UNKNOWN: "yellow"}
@@ -64,6 +65,8 @@ def format_campaign_summary(summary: Summary, relevant: Container[str] | None = 
     if tally.found:
         lines.append(_describe_runs_to_confirm(tally))
     lines += _format_fault_and_load_summary(summary.runs)
+    if worst := describe_worst([run.impact for run in summary.runs if run.impact]):
+        lines.append(f"measured: {worst}")
     reachable = {
         name
         for run in summary.runs
@@ -119,7 +122,8 @@ def _format_first_failed_run(runs: Sequence[RunLine]) -> list[str]:
     summary, *steps = format_anomaly(msgspec.to_builtins(found or first))
     lines = [f"seed {run.seed}: {summary.strip()}", *steps]
     if outcome is not None:
-        lines += format_blame(msgspec.to_builtins(found)) if found else []
+        if anomaly := msgspec.to_builtins(found):
+            lines += [*format_blame(anomaly), *format_cost(msgspec.to_builtins(outcome.result), anomaly)]
         lines += [f"  reproduce  {outcome.result.repro}"] if outcome.result.repro else []
         lines += [f"  confirm    {outcome.result.confirm}"] if outcome.result.confirm else []
         lines += format_faultless_hint(outcome.result.without_faults)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -12,6 +12,7 @@ from ..harness.api.impact import Impact, Loss, Measure, Outage
 from ..harness.api.settings import format_setting_value
 
 NOT_MEASURED = "not measured"
+_NOUNS = {"writes": "write outage", "reads": "read outage", "latencies": "latency"}
 
 
 def read_impact(stored: Mapping[str, Any], key: str = "impact") -> Impact | None:
@@ -68,6 +69,46 @@ def describe_impact(impact: Impact) -> str:
     if impact.simulated:
         parts[-1] += " (simulated times)"
     return "; ".join([*parts, *(f"{each.name} {format_measure(each)}" for each in impact.measures)])
+
+
+def describe_worst(impacts: Sequence[Impact]) -> str:
+    """Return the largest loss and the longest outage of several runs, or an empty string."""
+    losses = [each.loss.largest for each in impacts if each.loss is not None]
+    outages = [each.longest_outage_s for each in impacts if each.longest_outage_s is not None]
+    if not losses and not outages:
+        return ""
+    parts = []
+    for name, count, worst in (
+        ("largest loss", len(losses), format_count(max(losses, default=0), "write")),
+        ("longest outage", len(outages), f"{max(outages, default=0):.1f} s"),
+    ):
+        missing = (
+            f" ({NOT_MEASURED} in {format_count(len(impacts) - count, 'run')})"
+            if count < len(impacts)
+            else ""
+        )
+        parts.append(f"{name} {worst + missing if count else NOT_MEASURED}")
+    return "; ".join(parts)
+
+
+def list_impact_lines(result: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return the labelled lines of a run's page: its measures, and the cost of the safe settings."""
+    impact = read_impact(result)
+    if impact is None or not (text := describe_impact(impact)):
+        return []
+    anomalies = (anomaly for each in result.get("results") or () for anomaly in each.get("anomalies") or ())
+    costs = dict.fromkeys(describe_safe_cost(result, each) for each in anomalies if each.get("safe_impact"))
+    return [("measured", text), *(("cost", cost) for cost in costs if cost)]
+
+
+def list_caveats(result: Mapping[str, Any]) -> list[str]:
+    """Return sentences on why a run lacks some measures, and on what its times mean."""
+    if (impact := read_impact(result)) is None:
+        return []
+    reasons = [
+        f"The {_NOUNS.get(key, key)} was {NOT_MEASURED}: {why}." for key, why in impact.unmeasured.items()
+    ]
+    return list(filter(None, (*reasons, describe_time_scale([impact]))))
 
 
 def _describe_outage(kind: str, outage: Outage | None) -> str:

@@ -25,6 +25,7 @@ from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scen
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
 from .faults import FaultBand, build_timeline_bars_for_faults
 from .hazards import read_hazards
+from .impact import list_caveats, list_impact_lines
 from .lag import Lag, build_lag_chart
 from .lanes import Lane, build_lanes
 from .next_step import REPLAY_STATE, suggest_next_step
@@ -115,6 +116,7 @@ class Page(msgspec.Struct, frozen=True):
     reached: list[Situation]
     not_reached: list[Situation]
     measures: list[tuple[str, list[NamedValue]]]
+    caveats: list[str] = []
     changed: list[NamedValue]
     defaults: list[NamedValue]
     faults: list[FaultBand]
@@ -195,7 +197,7 @@ def build_report_template_data(run: Run) -> Page:
         missing=missing,
         needs=needs.describe_needed_faults(result),
         remarks=[str(remark) for remark in result.get("remarks") or ()],
-        tested=describe_faults_reads_and_load(result),
+        tested=[*list_impact_lines(result), *describe_faults_reads_and_load(result)],
         not_shown=read_hazards(result),
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
@@ -216,6 +218,7 @@ def build_report_template_data(run: Run) -> Page:
         ],
         reached=[s for s in situations if s.count],
         not_reached=[s for s in situations if not s.count],
+        caveats=list_caveats(result),
         measures=_collect_metrics(result),
         changed=changed,
         defaults=defaults,

@@ -63,7 +63,9 @@ def format_run_summary(
     if colour:
         lines[0] = lines[0].replace(verdict, f"{COLOURS.get(verdict, '')}{verdict}{RESET}", 1)
     lines += format_hazards(read_hazards(result), "  ")
-    if (impact := read_impact(result)) and (text := describe_impact(impact)):
+    # The requests of a front end such as `chaos app` measure the brokers, and not the user's program.
+    impact = None if spec.get("workload") in list_names("front_ends") else read_impact(result)
+    if impact and (text := describe_impact(impact)):
         lines.append(f"  measured   {replace_control_characters(text)}")
     lines[1:1] = [
         f"  panic      {replace_control_characters(text)}" for text in describe_server_failures(result)
@@ -162,8 +164,7 @@ def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str,
     if worst:
         lines += format_anomaly(worst[0])
         lines += format_blame(worst[0])
-        if cost := describe_safe_cost(result, worst[0]):
-            lines.append(f"  cost       {replace_control_characters(cost)}")
+        lines += format_cost(result, worst[0])
         if needs := describe_needed_faults(result):
             lines.append(f"  needs      {replace_control_characters('; '.join(needs))}")
         advice = collect_advice(worst)
@@ -179,6 +180,12 @@ def format_blame(anomaly: Mapping[str, Any]) -> list[str]:
     """Return the line that names the cause of an anomaly of `result.json`, or no line if none is known."""
     blame = summarize_blame(anomaly)
     return [f"  blame      {replace_control_characters(blame)}"] if blame else []
+
+
+def format_cost(result: Mapping[str, Any], anomaly: Mapping[str, Any]) -> list[str]:
+    """Return the line that says what the safe settings cost, or no line if they were not tried."""
+    cost = describe_safe_cost(result, anomaly)
+    return [f"  cost       {replace_control_characters(cost)}"] if cost else []
 
 
 def format_anomaly(anomaly: Mapping[str, Any]) -> list[str]:

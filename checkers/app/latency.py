@@ -5,6 +5,11 @@ from __future__ import annotations
 from itertools import groupby
 from typing import Any
 
+import msgspec
+
+from ...harness.api.history.history import History
+from ...harness.api.impact import END_TO_END
+from ...harness.impact.service import measure_end_to_end
 from .final_reads import Observations
 
 MIN_STALL_S = 1.0
@@ -35,6 +40,13 @@ def measure_input_to_output_latency(known: Observations) -> dict[str, Any]:
         "still_s": round(still, 3),
         "told": text,
     }
+
+
+def measure_calm_latency(known: Observations, history: History) -> dict[str, Any]:
+    """Return the metric that gives the run's measures their end-to-end latency."""
+    spans = ((known.sends[id].start, seen) for id, seen in known.seen.items() if id in known.sends)
+    latency = measure_end_to_end(history, spans)
+    return {END_TO_END: msgspec.to_builtins(latency)} if latency else {}
 
 
 def _measure_backlog(spans: list[tuple[int, int]]) -> tuple[int, float]:

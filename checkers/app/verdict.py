@@ -39,7 +39,7 @@ from .explain.setup_notes import describe_state_outside_run, warn_about_state_in
 from .fault_reach import explain_why_no_fault_reached_app
 from .final_reads import ANY, Observations, collect_inputs_and_outputs
 from .key_partitions import check_key_partitions
-from .latency import measure_input_to_output_latency
+from .latency import measure_calm_latency, measure_input_to_output_latency
 from .order_scope import describe_unordered_outputs, select_ordering_keys
 from .orderly_duplicates import review_duplicates
 from .output_checks import check_app_outputs_against_inputs
@@ -122,6 +122,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         anomalies=anomalies,
         measures=_count_inputs_and_outputs(known, found)
         | build_contract_measures(known, warm_up, describe_unordered_outputs(known, expected))
+        | measure_calm_latency(known, history)
         | _build_metrics_and_verdict_notes(known, program, found, context, duplicates.note),
         thin=reason is not None and not going_on and reason not in (warm_up.reason, duplicates.reason),
         remarks=tuple(remarks) or msgspec.UNSET,

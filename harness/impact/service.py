@@ -10,7 +10,7 @@ from ..api.checker import CheckContext
 from ..api.expiry import AWAY
 from ..api.formatting import MAX_NAMES
 from ..api.history.history import History
-from ..api.impact import FaultSpan, Impact, Outage, Period
+from ..api.impact import FaultSpan, Impact, Latency, Outage, Period
 from ..api.workload import Workload
 from ..histories.fault_intervals import find_fault_intervals
 from .latency import MIN_SAMPLES, SETTLING, measure_latencies
@@ -36,6 +36,13 @@ def measure_run(history: History, context: CheckContext) -> Impact:
             slow_consumers=_get_workload(context).slow_consumers,
         )
     return measured[key]
+
+
+def measure_end_to_end(history: History, spans: Iterable[tuple[int, int]]) -> Latency | None:
+    """Return the latency outside faults, given when each input was sent and when its result was seen."""
+    traffic = Traffic(transits=[Transit(Span(*span)) for span in spans])
+    faults = (span for _, _, span in _list_faults(history, history.end_ns))
+    return next(iter(measure_latencies(traffic, faults)), None)
 
 
 def get_kinds(context: CheckContext) -> Mapping[str, str]:
@@ -72,6 +79,7 @@ def measure_service(
     traffic.disruptions += [span for kind, _, span in faults if kind == AWAY]
 
     writes = _Side("write", frame, traffic.writes)
+    writes.drop_planned(Spans(traffic.disruptions))
     reads = _Side("read", frame, traffic.reads)
     if slow_consumers:
         reads.obstacle = "the consumers are slow on purpose"
@@ -133,6 +141,16 @@ class _Side:
         self._waits = list(self._stream.find_waits())
         self.obstacle = ""
 
+    def drop_planned(self, disruptions: Spans) -> None:
+        """Drop the waits outside faults that the workload's own crashes and stalls explain."""
+
+        def follows(causes: Spans, wait: Wait) -> bool:
+            return causes.overlaps(wait.span.start - SETTLING, wait.span.end)
+
+        self._waits = [
+            w for w in self._waits if follows(self._frame.faults, w) or not follows(disruptions, w)
+        ]
+
     def add_consumers(self, traffic: Traffic) -> None:
         """Add the polls that failed, and the acknowledged records that waited for a consumer."""
         deliveries = Stream(traffic.deliveries, self._frame)
@@ -154,7 +172,7 @@ class _Side:
     def conclude(self, other: _Side) -> Outage | str:
         """Return the outage, or the reason why it was not measured."""
         if self.obstacle or not self._requests:
-            return self.obstacle or f"the workload has no {self._noun} that shows it"
+            return self.obstacle or f"the main phase has no {self._noun} operation"
         down = self.down
         partial = Spans(self._stream.find_partial(down))
         both = Spans((*down, *partial))
@@ -164,7 +182,7 @@ class _Side:
         unobserved = Spans((*doubtful, *self._list_untried(other))).subtract(both)
         unobserved = Spans(span for span in unobserved if span.end - span.start >= MIN_OUTAGE)
         if unobserved and not both:
-            return f"for {to_seconds(unobserved.total):.1f} s, too few {self._noun}s tested the system"
+            return f"for {to_seconds(unobserved.total):.1f} s, no {self._noun} showed the system's state"
         periods = [
             Period(to_seconds(start), to_seconds(end), spans is partial, self._frame.end - end < MIN_OUTAGE)
             for spans in (down, partial)
@@ -178,18 +196,22 @@ class _Side:
         )
 
     def _list_untried(self, other: _Side) -> Iterable[Span]:
-        """Yield the outages of the other side during which this side had no request.
+        """Yield the faults, and the outages of the other side, during which this side had no request.
 
         Clients that are blocked in writes do not read, and a partition without new records delivers none.
         """
-        waits: list[Wait] = [wait for wait in other._waits if wait.is_proven]
-        if not waits:
+        if not self._frame.faults:
             return
         units: dict[str, list[tuple[int, int]]] = {}
         for request in self._requests:
             units.setdefault(request.unit, []).append((request.start, request.end))
         tried = {unit: Spans(spans) for unit, spans in units.items()}
-        for unit, (start, end), _ in waits:
+        yield from (
+            fault
+            for fault in self._frame.faults
+            if not any(spans.overlaps(*fault) for spans in tried.values())
+        )
+        for unit, (start, end), _ in (wait for wait in other._waits if wait.is_proven):
             margin = (end - start) // 4
             candidates = [tried[unit]] if unit and unit in tried else tried.values()
             if not any(spans.overlaps(start + margin, end - margin) for spans in candidates):

@@ -59,6 +59,8 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.history.history import History as History
     from chaos_harness.harness.api.history.ops import Op as Op
     from chaos_harness.harness.api.history.ops import Operation as Operation
+    from chaos_harness.harness.api.impact import Impact as Impact
+    from chaos_harness.harness.api.impact import Measure as Measure
     from chaos_harness.harness.api.logs import ReplicatedLog as ReplicatedLog
     from chaos_harness.harness.api.nemesis import Nemesis as Nemesis
     from chaos_harness.harness.api.node import NodeEnvironment as NodeEnvironment
@@ -119,6 +121,7 @@ HOMES = {
     "harness.api.fault_kind": "FaultKind Parameter fault_kinds",
     "harness.adapters.external_system": "ExternalSystem",
     "harness.api.generators": "BySlot Context Generator Once Phases Rate Repeat Stateless Until Wait",
+    "harness.api.impact": "Impact Measure",
     "harness.api.logs": "ReplicatedLog",
     "harness.api.durations": "Pace",
     "harness.api.variations": "Variation",

@@ -14,6 +14,7 @@ from ...api.events import Listening, get_event_kind
 from ...api.failures import list_accepted_ends
 from ...api.hazards import merge_unshown
 from ...api.history.history import History
+from ...api.impact import Impact
 from ...api.masking import mask_secrets_in_text
 from ...api.results import ControlRun
 from ...api.spec import Spec
@@ -155,7 +156,9 @@ def check_and_explain(
     return result
 
 
-def summarize_tested(plan: Plan, history: History, recording: Recording) -> Tested:
+def summarize_tested(
+    plan: Plan, history: History, recording: Recording, impact: Impact | None = None
+) -> Tested:
     spec = plan.spec
     start_ns = recording.phases.main_ns
     end_ns = recording.phases.main_end_ns
@@ -168,7 +171,8 @@ def summarize_tested(plan: Plan, history: History, recording: Recording) -> Test
         and not plan.workload.runs_commands
         and not any(failure.ended_run for failure in recording.failures)
     ):
-        load = measure_achieved_operation_rate(history, spec.rate, start_ns, end_ns)
+        outages = [each.total_s for each in (impact.writes, impact.reads) if each] if impact else []
+        load = measure_achieved_operation_rate(history, spec.rate, start_ns, end_ns, max(outages, default=0))
     slowdown = None if end_ns is None else find_slowdown(history, end_ns)
     requested = list_requested_fault_kinds(spec.nemesis, plan.schedule) if spec.schedule is None else ()
     return Tested(

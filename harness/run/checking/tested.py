@@ -177,15 +177,16 @@ def _read_identity(read: Operation) -> str:
 
 
 def measure_achieved_operation_rate(
-    history: History, requested: float, start_ns: int, end_ns: int
+    history: History, requested: float, start_ns: int, end_ns: int, outage_s: float = 0.0
 ) -> Load | None:
     """Compare the rate of operations between two times with the requested rate.
 
-    Return None if no time passed.
+    Return None if no time passed. No operations are expected during an outage.
     """
     seconds = (end_ns - start_ns) / 1e9
     if seconds <= 0:
         return None
     achieved = sum(start_ns <= operation.start < end_ns for operation in history.operations) / seconds
-    missed = requested * seconds >= MIN_EXPECTED_OPERATIONS and achieved < requested * MISSED_RATE_FRACTION
+    expected = requested * (seconds - outage_s)
+    missed = expected >= MIN_EXPECTED_OPERATIONS and achieved * seconds < expected * MISSED_RATE_FRACTION
     return Load(requested, round(achieved, 1), missed and not is_unthrottled(requested))

@@ -154,7 +154,7 @@ def execute_and_check_planned_run(
         strict=strict,
         run_control=partial(_run_without_flaws, plan, interrupt, strict=strict) if can_repeat else None,
     )
-    result.tested = summarize_tested(plan, history, recording)
+    result.tested = summarize_tested(plan, history, recording, result.impact or None)
     result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects, plan.topology.logs))
     result.remarks += tuple(describe_limits(plan, result.tested.absences or (), result.anomalies))
     if recording.scenarios:

@@ -1,0 +1,58 @@
+"""The measured outages of the bundled systems agree with what the schedule and the timeouts imply."""
+
+import json
+
+import pytest
+
+from tests.command_line import invoke
+
+pytestmark = pytest.mark.long
+AWAY, FAILOVER = 15, 3
+QUORUM = "--system quorum --workload register --set conflict=lww"
+
+
+def run(directory, options, fault=""):
+    if fault:
+        kind, selector = fault.split()
+        faults = [{"at_ms": 4000, "kind": kind, "selector": selector, "duration_ms": AWAY * 1000}]
+        (directory / "away.json").write_text(json.dumps({"faults": faults}))
+    faults = ("--schedule", directory / "away.json") if fault else ("--nemesis", "none")
+    output = invoke("test", *options.split(), *faults, "--time-limit", 26, "--out", directory / "runs").output
+    return json.loads((directory / "runs/latest/result.json").read_text())["impact"], output
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    ("options", "fault", "writes", "reads"),
+    [
+        ("--workload produce --set acks=all", "partition b1", FAILOVER, None),
+        ("--workload produce --set min.insync.replicas=2", "kill b1", FAILOVER, None),
+        ("--workload produce --set min.insync.replicas=3", "kill b1", AWAY, None),
+        (f"{QUORUM} --set read.quorum=ONE --set write.quorum=ONE", "kill n1", 0, 0),
+        (f"{QUORUM} --set read.quorum=ALL --set write.quorum=ONE", "kill n1", 0, AWAY),
+        (f"{QUORUM} --profile cassandra --set read.quorum=ONE --set write.quorum=ALL", "kill n1", AWAY, 0),
+        (QUORUM, "kill n1", 0, 0),
+        (f"{QUORUM} --rate 1", "", 0, 0),
+        ("--workload produce --rate 1", "", 0, 0),
+        ("--workload group", "", 0, 0),
+    ],
+)
+def test_outage_follows_from_the_schedule(tmp_path, options, fault, writes, reads):
+    impact, _ = run(tmp_path, options, fault)
+    assert impact["writes"]["total_s"] == pytest.approx(writes, abs=1 if writes else 0)
+    if reads is not None:
+        assert impact["reads"]["total_s"] == pytest.approx(reads, abs=1 if reads else 0)
+
+
+def test_blocking_read_repair_causes_a_partial_outage(tmp_path):
+    impact, output = run(tmp_path, f"{QUORUM} --set read.quorum=ONE --set write.quorum=ALL", "kill n1")
+    assert impact["reads"]["total_s"] == pytest.approx(AWAY, abs=1)
+    assert "(partial" in output
+
+
+def test_rerun_shows_the_cost_of_the_safe_value(tmp_path):
+    impact, output = run(tmp_path, "--workload produce --set acks=1", "partition b1")
+    assert f"lost-write ×{impact['loss']['writes']}," in output
+    assert impact["loss"]["longest_s"] == pytest.approx(AWAY, abs=1)
+    assert "with acks=all, in this seed: write outage 0.0 s → 3." in output
+    assert "broker.session.timeout.ms=3000" in (tmp_path / "runs/latest/report.html").read_text()
