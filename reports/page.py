@@ -116,7 +116,6 @@ class Page(msgspec.Struct, frozen=True):
     reached: list[Situation]
     not_reached: list[Situation]
     measures: list[tuple[str, list[NamedValue]]]
-    caveats: list[str] = []
     changed: list[NamedValue]
     defaults: list[NamedValue]
     faults: list[FaultBand]
@@ -142,6 +141,7 @@ class Page(msgspec.Struct, frozen=True):
     advice: list[AdviceEntry] = []
     """The distinct advice for the violations, and then the checkers' remarks."""
     not_shown: list[UnshownHazard] = []
+    caveats: list[str] = []
 
 
 def build_report_template_data(run: Run) -> Page:
