@@ -34,6 +34,7 @@ class ClientLog(logging.Handler):
         self._file = path.open("a", buffering=1, encoding="utf-8", errors="replace")
         self._room = limit_bytes
         self._dropped = 0
+        self._pending: list[str] = []
         self.now_ns: Callable[[], int] = lambda: 0
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -62,8 +63,16 @@ class ClientLog(logging.Handler):
         super().close()
 
     def _write_line(self, line: str) -> None:
-        with contextlib.suppress(OSError):
-            self._file.write(mask_registered_secrets(line))
+        # The garbage collector may run a finalizer that logs during a write, and the file is not reentrant.
+        self._pending.append(line)
+        if len(self._pending) > 1:
+            return
+        try:
+            for each in self._pending:
+                with contextlib.suppress(OSError):
+                    self._file.write(mask_registered_secrets(each))
+        finally:
+            self._pending.clear()
 
 
 @contextlib.contextmanager

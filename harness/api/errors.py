@@ -13,6 +13,7 @@ from pathlib import Path
 from types import FrameType
 
 from .masking import mask_secrets_in_text
+from .other_names import suggest_name
 
 MAX_LISTED_NAMES = 25
 """The maximum number of valid names that is useful to list in an "unknown name" error."""
@@ -85,14 +86,14 @@ def _find_innermost_user_frame(frames: Iterable[tuple[FrameType, int]]) -> str:
 def make_unknown_name_error(kind: str, given: str, known: Iterable[str]) -> UserError:
     """Build a `UserError` for an unknown name.
 
-    The message suggests the closest match. It lists the valid names if there are few, or else the command
-    that lists them.
+    The message suggests the name's meaning in another product, or else the closest match. It lists the
+    valid names if there are few, or else the command that lists them.
     """
     names = sorted(known)
     near = difflib.get_close_matches(given, names, n=1, cutoff=0.5)
-    hint = f"did you mean '{near[0]}'?" if near else ""
-    if len(names) <= MAX_LISTED_NAMES or not (near or kind in LIST_COMMANDS):
+    hint = suggest_name(kind, given, names) or (f"did you mean '{near[0]}'?" if near else "")
+    if len(names) <= MAX_LISTED_NAMES or not (hint or kind in LIST_COMMANDS):
         every = f"known: {', '.join(names)}"
     else:
-        every = "" if near else f"`{LIST_COMMANDS[kind]}` lists the valid names"
+        every = "" if hint else f"`{LIST_COMMANDS[kind]}` lists the valid names"
     return UserError(f"unknown {kind} '{given}': {' '.join(filter(None, (hint, every)))}")

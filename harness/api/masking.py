@@ -35,13 +35,14 @@ LONGEST_WORD = 6
 
 _NAME = (
     r"(?:pass(?:word|wd|phrase)|(?:(?<![a-z])|require|store|key)pass|(?<=[_.-])pwd?|secret|token|credentials?"
-    r"|(?:api|access|secret|private)[-_.]?key|masterauth|cli_auth|user\.info)"
+    r"|(?:api|access|account|secret|private)[-_.]?key|masterauth|cli_auth|user\.info)"
 )
 _VALUE = (
     r"""(?:\\?"(?P<double>(?:[^"\\\n]|\\[^"]|\\"(?![\s;,}]|$))*)\\?"|"""
     r"""'(?P<single>(?:[^'\n]|(?<=\\)'(?![\s;,}]|$))*)'|(?P<bare>%s))"""
 )
 _SECRET_NAME = re.compile(rf"{_NAME}$", re.IGNORECASE)
+_SECRET_FILE = re.compile(rf"(?:{_NAME}|\bpw|pgpass|\bkey)s?[-_.]?(?:file)?(?:\.txt)?$", re.IGNORECASE)
 _SECRET_OPTION = re.compile(rf"--?[\w.-]*{_NAME}$", re.IGNORECASE)
 _SECRET_ASSIGNMENT = re.compile(rf"([\w.-]*{_NAME}=)(.+)", re.IGNORECASE | re.DOTALL)
 _SHORT_OPTIONS = {"redis-cli": "-a", "valkey-cli": "-a", "sshpass": "-p"}
@@ -61,6 +62,7 @@ _TEXT_POSITIONS = tuple(
         rf"(?<![\w-])--[\w.-]*{_NAME} +(?!-)" + _VALUE % r"""[^\s'"]+""",
         rf"""{_NAME}["']: ?""" + _VALUE % "(?!)",
         r"(?:sshpass +-p *|(?:redis|valkey)-cli\b[^\n|;&]*? -a +)" + _VALUE % r"""[^\s'"]+""",
+        r"""(?<![\w.-])[\w.-]+:(?P<bare>[^\s'"]+)@(?:tcp|unix)\(""",  # the DSN of Go's MySQL driver
         r"""authorization: *(?:bearer|basic) +(?P<bare>[^\s'"]+)""",
         rf"""(?<![\w-])x-[\w-]*{_NAME}: *(?P<bare>[^\s'"]+)""",
         r"""(?<!\S)(?:-u ?|-u=|--user[ =])['"]?[\w.-]+:(?!//|\d+\b)(?P<bare>[^\s'"]+)""",
@@ -208,13 +210,25 @@ def mask_by_pattern(text: str) -> str:
 
 def mask_secrets_in_config_file(text: str) -> str:
     """Mask a configuration file of unknown format. Every value whose name hints at a secret is masked."""
-    return _CONFIG_LINE.sub(rf"\1{MASK}", _PEM_KEY.sub(rf"\1{MASK}", mask_secrets_in_text(text)))
+
+    def mask_line(line: re.Match[str]) -> str:
+        return line[0] if REFERENCE.fullmatch(line[2].strip("\"' ")) else line[1] + MASK
+
+    return _CONFIG_LINE.sub(mask_line, _PEM_KEY.sub(rf"\1{MASK}", mask_secrets_in_text(text)))
 
 
 def register_file_secrets(text: str) -> None:
     """Remember the secrets of a configuration file, in `name = value`, `name: value` or `name value` form."""
     for secret in _list_file_secrets(text):
         register_secret_for_masking(secret)
+
+
+def register_config_file(name: str, text: str) -> None:
+    """Remember the secrets of a file. If it has a name such as `pwfile`, each line is one."""
+    register_file_secrets(text)
+    if _SECRET_FILE.search(name):
+        for line in text.splitlines():
+            register_secret_for_masking(line.strip())
 
 
 def has_file_secrets(text: str) -> bool:

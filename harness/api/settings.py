@@ -12,6 +12,7 @@ from typing import Literal
 import msgspec
 
 from .errors import UserError, make_unknown_name_error
+from .other_names import suggest_name
 
 Kind = Literal["int", "float", "bool", "str"]
 Value = int | float | bool | str
@@ -65,7 +66,9 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
         except ValueError:
             raise UserError(f"{self.name}={text}: expected {self._describe_accepted_values()}") from None
         if self.choices and str(value) not in self.choices:
-            raise UserError(f"{self.name}={text}: expected one of {', '.join(self.choices)}")
+            hint = suggest_name(self.name, str(text), self.choices)
+            expected = f"{self.name}={text}: expected one of {', '.join(self.choices)}"
+            raise UserError(f"{expected}; {hint}" if hint else expected)
         if isinstance(value, (int, float)) and not isinstance(value, bool):
             too_low = self.minimum is not None and value < self.minimum
             if too_low or (self.maximum is not None and value > self.maximum):

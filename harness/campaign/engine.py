@@ -126,6 +126,10 @@ class Engine:
         self.start_errors = start_errors
         self._has_results = False
 
+    def owns(self, folder: str | None) -> bool:
+        """Return True if the series may delete this run, which may come from the journal."""
+        return folder is not None and store.is_below(folder, self._root)
+
     def record_failure(self) -> None:
         self.has_failed_fast = self.fail_fast
 

@@ -19,6 +19,7 @@ import click
 
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
+from ..api.other_names import suggest_name
 from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, UNKNOWN, VALID
 from ..heartbeat import Heartbeat
 from .short_help import asks_for_short_help, format_short_help, format_short_overview
@@ -146,7 +147,8 @@ class LazyGroup(click.Group):
         except click.ClickException as error:
             where = getattr(getattr(error, "ctx", None), "command_path", "chaos")
             click.echo(
-                f"chaos: {mask_secrets_in_text(error.format_message())} (see `{where} --help`)", err=True
+                f"chaos: {mask_secrets_in_text(_describe_usage_error(error))} (see `{where} --help`)",
+                err=True,
             )
             code = BAD_INPUT
         except (click.Abort, KeyboardInterrupt):
@@ -160,6 +162,14 @@ class LazyGroup(click.Group):
             )
             code = UNKNOWN
         sys.exit(code if isinstance(code, int) else VALID)
+
+
+def _describe_usage_error(error: click.ClickException) -> str:
+    if isinstance(error, click.NoSuchOption) and error.ctx is not None:
+        known = [name for each in error.ctx.command.params for name in each.opts if name.startswith("--")]
+        if hint := suggest_name("option", error.option_name, known):
+            return f"No such option '{error.option_name}': {hint}"
+    return error.format_message()
 
 
 @contextlib.contextmanager

@@ -23,6 +23,7 @@ from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
+from ..run.execution.run_secrets import mask_secrets_in_spec
 from ..run.planning.plan import Plan, pin_former_defaults, resolve_plan
 from ..run.reruns.determinism import find_history_difference
 from ..run.stored import store
@@ -107,7 +108,9 @@ def command(
         check_finding(shorten_path(folder), spec, system)
     # The replay records the current version, but must use the configuration of the original run.
     plan = resolve_plan(spec)
-    changed = {key: value for key, value in spec.config.items() if plan.spec.config.get(key) != value}
+    # A password among an adapter's defaults was stored masked, and comes from the adapter again.
+    current = mask_secrets_in_spec(plan.spec).config
+    changed = {k: v for k, v in spec.config.items() if v not in (plan.spec.config.get(k), current.get(k))}
     if changed.keys() <= plan.spec.config.keys():
         # Pin the settings whose defaults have changed. Most settings that were added since default to the old
         # behaviour.

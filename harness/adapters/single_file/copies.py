@@ -11,7 +11,7 @@ from ...api.masking import has_file_secrets
 from ...api.node_process import NodeFile
 from ...files.commands import MAX_CONFIG_BYTES, copy_file, list_copied_files, name_copy
 
-COPIES = "copies"
+COPIES = "files"
 """The directory, beside a node's data directory, for the copies that do not belong into that."""
 INDEX = "copies.jsonl"
 

@@ -38,6 +38,9 @@ def mask_secrets_in_adapter_source(text: str) -> str:
 
 
 def _mask_config_files(table: ast.expr) -> None:
+    for name, text in zip(table.keys, table.values, strict=True) if isinstance(table, ast.Dict) else ():
+        if isinstance(name, ast.Constant) and isinstance(text, ast.Constant):
+            masking.register_config_file(str(name.value), str(text.value))
     for node in ast.walk(table):
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
             masking.register_file_secrets(node.value)

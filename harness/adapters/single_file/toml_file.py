@@ -16,10 +16,12 @@ from ...api.errors import UserError, make_unknown_name_error
 from ...api.masking import (
     is_secret_name,
     mask_secrets_in_config_file,
+    register_config_file,
     register_file_secrets,
     register_secret_for_masking,
 )
 from ...api.registry import list_names
+from ...api.settings import format_setting_value
 from ...drivers import embedded
 from ...drivers.command import anchor_command, split_command
 from ...files.toml_text import parse_toml
@@ -76,6 +78,7 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
                 f"or set `protocol` to one of {', '.join(protocols)}"
             )
         _reject_unquoted_names(given)
+        _convert_plain_values(given)
         description = msgspec.convert(given, Description)
         if description.protocol is not None and description.protocol not in protocols:
             raise make_unknown_name_error("protocol", description.protocol, protocols)
@@ -111,6 +114,24 @@ def read_description(text: str, path: Path, folder: Path) -> ModuleType:
         variables["start"] = partial(_build_relay_command, command)
     vars(module).update({name: value for name, value in variables.items() if value is not None})
     return module
+
+
+def _convert_plain_values(table: dict[str, Any]) -> None:
+    """Turn the numbers and booleans in commands and variables into text. Raises `UserError`."""
+
+    def to_text(value: Any) -> Any:
+        return format_setting_value(value) if isinstance(value, int | float) else value
+
+    for key, value in table.items():
+        if isinstance(value, list) and (key == "start" or key.endswith("_command")):
+            table[key] = [to_text(word) for word in value]
+        elif isinstance(value, dict) and key == "environment":
+            table[key] = {name: to_text(each) for name, each in value.items()}
+        elif isinstance(value, dict) and key == "services":
+            for service in (each for each in value.values() if isinstance(each, dict)):
+                _convert_plain_values(service)
+        elif isinstance(value, str) and key in ("ready_seconds", "failover"):
+            raise UserError(f"{key}: expected a number of seconds without quotes or a unit, got {value!r}")
 
 
 def _anchor_driver(command: str, folder: Path) -> str:
@@ -161,6 +182,6 @@ def _register_secrets(table: dict[str, Any], *, has_files: bool = False) -> None
                     register_secret_for_masking(word)
         elif isinstance(value, str):
             if has_files:
-                register_file_secrets(value)
+                register_config_file(name, value)
             if is_secret_name(name):
                 register_secret_for_masking(value.strip())

@@ -91,7 +91,7 @@ class Runner:
     def delete_unneeded_run_directories(self, keep: Collection[str]) -> None:
         """Delete the directories of all runs except `keep`."""
         for observation in self._known.values():
-            if observation.dir not in keep:
+            if observation.dir not in keep and self._engine.owns(observation.dir):
                 store.remove_run_directory(Path(observation.dir))
 
     def _run_uncached_scenarios(self, asked: Sequence[tuple[Scenario, Spec]]) -> list[Observation]:

@@ -340,7 +340,7 @@ class SuiteRunner:
                 for run in idle
             )
         if outcome == PASSED:
-            for folder in filter(None, (run.dir for run in runs)):
+            for folder in filter(None, (run.dir for run in runs if self._engine.owns(run.dir))):
                 remove_node_data(Path(folder))
         return SuiteTestResult(
             name=test.name,

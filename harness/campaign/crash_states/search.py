@@ -182,7 +182,8 @@ class CrashStateSearch:
 
     def apply(self, record: JobResult) -> None:
         for folder in self._record(record):
-            store.remove_run_directory(Path(folder))
+            if store.is_below(folder, self._root):
+                store.remove_run_directory(Path(folder))
 
     def _update(self, progress: JobResult) -> None:
         self._progress[progress.recording] = progress

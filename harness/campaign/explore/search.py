@@ -223,7 +223,7 @@ class Search:
         exploration.found += fresh
         if run.unrecovered and exploration.unrecovered is None:
             exploration.unrecovered = (run.reason or "", run.dir)
-        elif not fresh:
+        elif not fresh and self._engine.owns(run.dir):
             delete_run_directory(run)
         news = reached_points(run) - self._seen
         if news:

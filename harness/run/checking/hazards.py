@@ -17,6 +17,7 @@ from ...api.permitted_anomalies import Cost, Strain
 from ...api.settings import format_setting_value
 from ...api.spec import Spec
 from ...api.system import System
+from ...api.wire_protocol import PROTOCOL_SETTING
 from ...api.workload import Workload
 
 
@@ -29,6 +30,12 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
     defaults = fill_default_settings(system, fill_default_settings(workload, {}))
     config = defaults | spec.config
     given = {*spec.settings, *system.profiles.get(spec.profile, ()), *workload.profiles.get(spec.profile, ())}
+    if (protocol := config.get(PROTOCOL_SETTING)) in registry.list_names("protocols"):
+        # An adapter's `settings` replace the protocol's defaults, but are the user's choice too.
+        usual = fill_default_settings(registry.load("protocols", protocol), {})
+        given |= {name for name, value in usual.items() if defaults.get(name, value) != value}
+        defaults |= usual
+        config = usual | config
     changed = {name for name in given & defaults.keys() if config[name] != defaults[name]}
     # A time limit above its default is safer than the default.
     changed -= {
@@ -91,10 +98,13 @@ def find_table(setting: str, system: System, workload: Workload) -> HazardTable:
     one of the workload, or of a client that both systems use.
     """
     if not system.hazards.rows:
-        declared = [each for each in (*workload.settings, *system.settings) if each.name == setting]
+        declared = [each.doc for each in (*workload.settings, *system.settings) if each.name == setting]
         for _, other in registry.load_available("systems"):
             table: HazardTable = other.hazards
-            is_shared = any(each in (*workload.settings, *other.settings) for each in declared)
+            is_shared = any(
+                each.name == setting and each.doc in declared
+                for each in (*workload.settings, *other.settings)
+            )
             if is_shared and any(row.setting == setting for row in table.rows):
                 return table
     return system.hazards

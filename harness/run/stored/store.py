@@ -107,6 +107,11 @@ def remove_unstarted_run(folder: Path) -> None:
         remove_run_directory(folder)
 
 
+def is_below(folder: str | Path, root: str | Path | None) -> bool:
+    """Return True if a run is in `root`. A copy of a journal names runs that are not its to delete."""
+    return root is not None and Path(root).resolve() in Path(folder).resolve().parents
+
+
 def remove_run_directory(folder: Path) -> None:
     """Remove a run directory and point `latest` to the newest remaining run."""
     shutil.rmtree(folder, ignore_errors=True)

@@ -223,7 +223,9 @@ def create_empty_database(path: str) -> None:
             # Check the lock before deleting the file, since the new file would have a lock of its own.
             os.close(_lock_database_file(path))
         if file.exists() and file.stat().st_size:
-            with contextlib.closing(sqlite3.connect(path)) as database:
+            # An ordinary connection would checkpoint the user's database, and delete its write-ahead log.
+            uri = f"{file.absolute().as_uri()}?immutable=1"
+            with contextlib.closing(sqlite3.connect(uri, uri=True)) as database:
                 [[owner]] = database.execute("PRAGMA application_id").fetchall()
             if owner != CHAOS_APPLICATION_ID:
                 raise UserError(

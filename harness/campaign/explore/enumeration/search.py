@@ -383,7 +383,9 @@ class EnumeratingSearch:
     def _delete_unless_reported(self, folder: str | None) -> None:
         exploration = self._exploration
         reported = [*exploration.found, *filter(None, (exploration.inconclusive, exploration.unrecovered))]
-        if folder and folder not in [each for _, each in reported] and Path(folder, store.SPEC).exists():
+        if not folder or not store.is_below(folder, self._root):
+            return
+        if folder not in [each for _, each in reported] and Path(folder, store.SPEC).exists():
             store.remove_run_directory(Path(folder))
 
 
