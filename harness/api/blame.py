@@ -30,7 +30,7 @@ from .history.ops import FINAL_AT, Op
 from .permitted_anomalies import Cost, Strain
 from .results import Anomaly, Blame, UnsafeSetting
 from .wall_time import WallTime, find_absences
-from .wire_protocol import PROTOCOL_SETTING
+from .wire_protocol import FORCED, PROTOCOL_SETTING
 
 BLAME_BY_CAUSE: Mapping[str | None, Blame] = {
     Cause.RETENTION: Blame.CONFIGURATION,
@@ -118,6 +118,11 @@ def assign_blame_to_anomalies(
     # cause of those that several permit.
     needed = {c[0].setting for a, c in zip(found, choices, strict=True) if len(c) == 1 and not a.allowed}
     blamed = read_names(context.config, BLAMED)
+    forced = read_names(context.config, FORCED) if faults else ()
+    found = tuple(
+        msgspec.structs.replace(anomaly, allowed=True) if any(c.setting in forced for c in costs) else anomaly
+        for anomaly, costs in zip(found, choices, strict=True)
+    )
     return tuple(
         msgspec.structs.replace(anomaly, blame=Blame.CLIENT)
         if anomaly.name in blamed

@@ -15,6 +15,7 @@ import msgspec
 
 from .cluster import Cluster
 from .error_response import ErrorInjector
+from .errors import UserError
 from .events import Event
 from .history.history import History
 from .logs import ReplicatedLog
@@ -34,6 +35,12 @@ PROBE_TIMEOUT = Scope("harness")(
 )
 LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
 """The roles that identify a leader."""
+FORCED = Scope("harness")(
+    "forced.settings",
+    "",
+    "The settings, separated by commas, whose safe value the server does not support. What they permit "
+    "during faults is not a violation",
+)
 Monitor = Callable[[], Awaitable[str | Sequence[Event] | None]]
 """Polls one node, and returns its role or new events. Raises `OSError` if the node does not respond."""
 
@@ -47,6 +54,14 @@ class Feature(msgspec.Struct, frozen=True):
     capabilities: frozenset[str]
     error: str = ""
     """The request that failed and its response, if the feature is missing."""
+    remedy: Mapping[str, Any] = {}
+    """Settings with which the clients avoid the request that failed."""
+
+
+class MissingFeatureError(UserError):
+    """The healthy cluster lacks a feature that the workload needs."""
+
+    has_remedy = False
 
 
 class Shard(msgspec.Struct, frozen=True):

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import difflib
 from collections.abc import Container, Iterator
 
+from ..adapters.single_file.misspellings import MIN_SIMILARITY, list_unread_settings
 from ..api import registry
 from ..api.fault_kind import STEP
+from ..api.other_names import suggest_name
 from ..api.schedule import Schedule
 from ..api.settings import ANY, format_setting_value
-from ..run.planning import fault_frequency
+from ..run.planning import fault_frequency, harness_settings
 from ..run.planning.nemesis_selection import parse_nemesis_names
 from .definition import ISOLATION, Test
 
@@ -21,6 +24,7 @@ def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[
 
     `given` names the fields that the user set.
     """
+    yield from describe_unused_settings(test.system, test.driver)
     if test.schedule is not None:
         if "nemesis" in given and test.nemesis != "none":
             yield "--nemesis has no effect with --schedule, which lists all the faults: remove one of them"
@@ -42,6 +46,26 @@ def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[
         yield from _warn_fault_frequency(test)
     if test.settings:
         yield from _warn_unused_backends(test)
+
+
+def describe_unused_settings(name: str, driver: str = "") -> Iterator[str]:
+    """Yield a warning for each of an adapter's `settings` that neither the file nor chaos reads."""
+    if driver or not registry.is_adapter_file_path(name):  # A driver receives all settings.
+        return
+    system = registry.load("systems", name)
+    if not (unread := list_unread_settings(system.adapter)):
+        return
+    known = {each.name for each in system.settings if each not in system.adapter.settings}
+    known |= {each.name for each in harness_settings.SETTINGS}
+    for _, plugin in (*registry.load_available("workloads"), *registry.load_available("backends")):
+        known |= {each.name for each in plugin.settings}
+    for setting in (each for each in unread if each not in known):
+        near = difflib.get_close_matches(setting, sorted(known), n=1, cutoff=MIN_SIMILARITY)
+        hint = (
+            f"did you mean '{near[0]}'?" if near else "remove it, or pass it to the server as a placeholder"
+        )
+        hint = suggest_name("setting", setting, known) or hint
+        yield f"{system.adapter.path.name}: nothing uses the setting '{setting}': {hint}"
 
 
 def _warn_steps(schedule: Schedule, system: str) -> Iterator[str]:

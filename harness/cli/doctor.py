@@ -5,9 +5,11 @@ runs.
 from __future__ import annotations
 
 import contextlib
+import shlex
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 import msgspec
@@ -16,6 +18,7 @@ from .. import native
 from ..api import registry
 from ..api.credentials import require_login
 from ..api.errors import UserError, make_unknown_name_error
+from ..api.masking import mask_secrets_in_text
 from ..campaign.exit_codes import BAD_INPUT, VALID
 from ..client_log import capture_client_log
 from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs
@@ -25,6 +28,9 @@ from ..run.stored.store import DEFAULT_ROOT
 from . import options
 from .help_sections import SectionedCommand
 from .unused_options import warn_about_ineffective_flags
+
+if TYPE_CHECKING:
+    from ..run.planning.plan import Plan
 
 CHECKED_SETTINGS = {compose_settings.NAME: compose_settings.HELPER_IMAGE.name, "ssh": "ssh.inventory"}
 """The setting that each backend's check takes as its argument."""
@@ -130,6 +136,7 @@ def _run_system_adapter_self_test(
     system: str, driver: str, nodes: int, backend: str, settings: tuple[str, ...], as_json: bool
 ) -> int:
     from ..campaign.fitting_defaults import choose_size
+    from ..clusters.scratch import temporary_run_directory
     from ..run.planning.drivers import can_drive
     from ..self_test.suite import can_run, list_supported_faults, plan_self_test, run_self_tests
 
@@ -147,8 +154,20 @@ def _run_system_adapter_self_test(
         driver=driver,
     )
     adapter = getattr(plan.system, "adapter", None)
+    directory: contextlib.AbstractContextManager[Path | None] = contextlib.nullcontext()
+    if adapter is not None:
+        lines = list(_describe_adapter(plan))
+        if " " in str(Path.cwd()) and not adapter.uses_containers:
+            # The data of a test lies below the working directory, so this path needs a space too.
+            directory = temporary_run_directory("self test")
+            lines.append(("note", 'this path has a space, so write "{data}" in config_files and scripts'))
+        for label, text in lines:
+            click.echo(mask_secrets_in_text(f"  {label:<6} {text}"), err=as_json)
     # The log of a bundled client would bury the result, but that of the user's own client may explain it.
-    with contextlib.nullcontext() if adapter and adapter.capabilities else capture_client_log(None):
+    with (
+        contextlib.nullcontext() if adapter and adapter.capabilities else capture_client_log(None),
+        directory as folder,
+    ):
         findings = plan.backend.run(
             lambda cluster: run_self_tests(plan, capabilities, cluster),
             system=plan.system,
@@ -156,7 +175,7 @@ def _run_system_adapter_self_test(
             config=require_login(plan.spec.config, plan.system),
             bugs=frozenset(),
             seed=0,
-            folder=None,
+            folder=folder,
         )
     able = [
         (name, workload)
@@ -183,6 +202,23 @@ def _run_system_adapter_self_test(
             else f"ready: {system} passed its checks"
         )
     return BAD_INPUT if any(finding.good is False for finding in findings) else VALID
+
+
+def _describe_adapter(plan: Plan) -> Iterator[tuple[str, str]]:
+    """Yield a label and a text for each command of an adapter, and for what chaos has inferred from it."""
+    from ..adapters.single_file.adapter import mask_adapter
+    from ..campaign.ineffective_options import describe_unused_settings
+    from ..drivers.command import resolve_command
+
+    system = plan.system
+    mask_adapter(system.adapter.path)  # This registers its secrets.
+    for host, commands in () if system.embedded else system.commands.items():
+        for key, each in commands.items():
+            yield host, f"{key}: {shlex.join(map(mask_secrets_in_text, each.words))}"
+    if driver := plan.spec.driver or (system.adapter.get("driver") if system.embedded else system.driver):
+        yield "driver", shlex.join(map(mask_secrets_in_text, resolve_command(driver)))
+    for note in (*system.describe_copies(), *describe_unused_settings(plan.spec.system, plan.spec.driver)):
+        yield "note", note
 
 
 def _print_c_library_status() -> None:

@@ -12,14 +12,15 @@ from ...reports.campaign_text import format_campaign_summary, format_one_line_ru
 from ...reports.hooks import write_unless_valid
 from ...reports.series_junit import list_seed_cases
 from ..api import registry
-from ..api.errors import UserError
+from ..api.errors import StartError, UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
+from ..api.wire_protocol import MissingFeatureError
 from ..campaign.coverage import (
     downgrade_if_unreached,
     required_situations,
 )
-from ..campaign.definition import Test
+from ..campaign.definition import Test, parse_test_options
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import (
     FailureWatch,
@@ -28,6 +29,7 @@ from ..campaign.expected_results import (
     validate_expected_anomalies,
 )
 from ..campaign.explore.steering import Steering, can_use_coverage_guided_search
+from ..campaign.probe import Probe, can_probe, probe_server
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shard import Shard
@@ -101,7 +103,10 @@ def command(
         spec = msgspec.structs.replace(spec, settings={**spec.settings, "sim.trace": True})
     if verify_determinism:
         return _verify_determinism(spec, test.seeds, series.as_json)
+    has_workload = "workload" in parse_test_options(given, Test)
     if is_series:
+        if not has_workload and can_probe(spec):
+            spec = _adopt(probe_server(spec, has_workload=False), series.as_json)
         # Imported here because a single run needs no worker processes and starts faster without them.
         from ..campaign.process_pool import ProcessPool
 
@@ -119,9 +124,24 @@ def command(
             guided=guided,
             series=series,
         )
-    return run_single_seed(
-        spec, series.out, test.situations, test.expect, series.as_json, why=why, series=series
-    )
+    arguments = (series.out, test.situations, test.expect, series.as_json)
+    try:
+        return run_single_seed(spec, *arguments, why=why, series=series)
+    except StartError as error:
+        # Every run tries its features, so a server that has them all starts only once.
+        cause = error.__cause__
+        if not isinstance(cause, MissingFeatureError) or (has_workload and not cause.has_remedy):
+            raise
+        probe = probe_server(spec, has_workload=has_workload)
+        if not probe.choices:
+            raise
+    return run_single_seed(_adopt(probe, series.as_json), *arguments, why=why, series=series)
+
+
+def _adopt(probe: Probe, as_json: bool) -> Spec:
+    for choice in probe.choices:
+        click.echo(choice, err=as_json)
+    return probe.spec
 
 
 def _warn_about_unused_options(test: Test, verify_determinism: bool, is_series: bool) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Collection
 
 from ..adapters.single_file.client import list_client_facing_nodes
 from ..adapters.single_file.protocol_system import ProtocolSystem
@@ -11,13 +12,18 @@ from ..api.cluster import Cluster
 from ..api.events import Leads, get_event_kind
 from ..api.system import RoleUnknownError
 from ..api.wire_protocol import Shard
+from ..run.health.probe_crashes import find_probe_crashes
 from .base import SETTLE_S, CheckOutcome
 from .roles import UNKNOWN_LEADER
 
 
-async def check_protocol(system: ProtocolSystem, cluster: Cluster) -> list[CheckOutcome]:
+async def check_protocol(
+    system: ProtocolSystem, cluster: Cluster, given: Collection[str] = ()
+) -> list[CheckOutcome]:
     """Report which features the server has. A missing one is a failure only if nothing works."""
-    features = await system.try_features(cluster, system.capabilities)
+    features = await system.fit_settings(cluster, given)
+    if crashes := [CheckOutcome(each.describe(), False) for each in find_probe_crashes(cluster)]:
+        return crashes
     is_usable = system.adapter.capabilities or any(not each.error for each in features)
     found = [
         CheckOutcome(f"no {each.name}: {each.error}", None if is_usable else False)
@@ -25,6 +31,7 @@ async def check_protocol(system: ProtocolSystem, cluster: Cluster) -> list[Check
         else CheckOutcome(each.name)
         for each in features
     ]
+    found += [CheckOutcome(each, None) for each in system.describe_adopted()]
     working = {name for each in features if not each.error for name in each.capabilities}
     found += [CheckOutcome(limit, None) for limit in system.protocol.describe_limits(working)]
     is_monitored = system.protocol.has_leaders and system.adapter.get("role") is None

@@ -108,7 +108,7 @@ async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Clust
         role_result = None if adapter is None else await check_role_function(adapter, cluster, config)
         found = [] if role_result is None else [role_result]
         if isinstance(plan.system, ProtocolSystem):
-            found += await check_protocol(plan.system, cluster)
+            found += await check_protocol(plan.system, cluster, plan.spec.settings)
             capabilities = [each for each in capabilities if each not in plan.system.borrowed]
         for capability in capabilities:
             trial = LockSelfTest if capability == "locks" else AdapterSelfTest

@@ -402,16 +402,19 @@ def to_adapter_error(error: BaseException, path: Path, doing: str = "") -> UserE
     )
 
 
+def mask_adapter(path: Path) -> str:
+    """Return the text of an adapter without its secrets, and mask those in later messages too."""
+    if is_toml_system(path):
+        return mask_secrets_in_description(read_text(path))
+    return mask_secrets_in_adapter_source(path.read_text())
+
+
 def copy_adapter_to_run_directory(path: Path, folder: Path) -> None:
     """Copy the adapter into a run directory for replay. A trailing comment records the original directory,
     so that relative paths still resolve.
     """
     adapter = load_adapter(path)
-    if is_toml_system(path):
-        text = mask_secrets_in_description(read_text(path))
-    else:
-        text = mask_secrets_in_adapter_source(path.read_text())
-    text = _RELATIVE_ORIGIN.sub("", _ORIGIN.sub("", text)).rstrip()
+    text = _RELATIVE_ORIGIN.sub("", _ORIGIN.sub("", mask_adapter(path))).rstrip()
     relative = os.path.relpath(adapter.folder, folder.resolve())
     text += f"\n\n# chaos: the original of this copy is in {relative}"
     text += f"\n# chaos: {_ORIGIN_NOTE} {adapter.folder}\n"

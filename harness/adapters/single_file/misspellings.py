@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import difflib
+import re
 from collections.abc import Iterator
 from itertools import chain
 
@@ -59,6 +60,17 @@ def list_misspellings(adapter: Adapter) -> Iterator[str]:
                 continue
             for meant in difflib.get_close_matches(name.lower(), missing, n=1, cutoff=MIN_SIMILARITY):
                 yield f"{adapter.path.name}:{statement.lineno}: {name} is never used: did you mean {meant}?"
+
+
+def list_unread_settings(adapter: Adapter) -> list[str]:
+    """Return the file's settings that are in no placeholder, unless its code or driver may read them."""
+    values = [value for name, value in vars(adapter.module).items() if name != "__builtins__"]
+    text = str([each for each in values if isinstance(each, str | list | tuple | dict)])
+    if adapter.get("driver") or "<function" in text or any(map(callable, values)):
+        return []
+    return [
+        each.name for each in adapter.settings if not re.search(rf"\{{{re.escape(each.name)}[}}:!]", text)
+    ]
 
 
 def _list_defined_names(statement: ast.stmt) -> list[str]:

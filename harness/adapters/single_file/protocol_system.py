@@ -19,11 +19,19 @@ from ...api.nemesis_settings import FAILOVER
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.pinning import restrict_cluster
 from ...api.results import Anomaly
-from ...api.settings import Scope, Setting
+from ...api.settings import Scope, Setting, format_setting_value
 from ...api.spec import Spec
 from ...api.system import ClusterView
 from ...api.topology import Topology
-from ...api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, PROTOCOL_SETTING, Feature, WireProtocol
+from ...api.wire_protocol import (
+    FORCED,
+    PROBE_HOST,
+    PROBE_TIMEOUT,
+    PROTOCOL_SETTING,
+    Feature,
+    MissingFeatureError,
+    WireProtocol,
+)
 from ..external_system import require_modules
 from . import containers
 from .adapter import PREREQUISITES
@@ -56,6 +64,8 @@ class ProtocolSystem(SingleFileSystem):
         self.error_injector = self.protocol.error_injector
         self.settings = self._merge_settings()
         self._config = {setting.name: setting.default for setting in self.settings}
+        self.adopted: dict[str, tuple[Any, str]] = {}
+        """The settings that `fit_settings` has changed, each with its value and the error that it avoids."""
         self._missing: list[Feature] = []
         self._used: frozenset[str] = frozenset()
 
@@ -64,7 +74,7 @@ class ProtocolSystem(SingleFileSystem):
         name = self.adapter.protocol
         recorded = Scope("harness")(PROTOCOL_SETTING, name, "The adapter's protocol", choices=(name,))
         merged = {setting.name: setting for setting in self.settings}
-        for setting in (*self.protocol.settings, PROBE_TIMEOUT, FAILOVER, recorded):
+        for setting in (*self.protocol.settings, PROBE_TIMEOUT, FORCED, FAILOVER, recorded):
             try:
                 default = setting.parse(merged.get(setting.name, setting).default)
             except UserError as error:
@@ -182,6 +192,11 @@ class ProtocolSystem(SingleFileSystem):
         check = self.protocol.check_health(_without_helpers(cluster), self._config)
         if lacking := await cluster.client_host(PROBE_HOST).spawn(check):
             self.lacking = lacking
+            if "NOAUTH" in lacking:  # Redis's error code
+                raise UserError(
+                    f"{self.adapter.path}: {lacking}: the clients of protocol '{self.adapter.protocol}' do "
+                    "not log in, so start the server without a password"
+                )
         else:
             self._learned.shards = self.protocol.shards
             if not self._probed:  # The file's own clients may avoid replicas.
@@ -202,6 +217,28 @@ class ProtocolSystem(SingleFileSystem):
         self._missing = [each for each in features if each.error]
         return features
 
+    async def fit_settings(self, cluster: Cluster, given: Collection[str]) -> Sequence[Feature]:
+        """Try all features, and adopt the settings that they need, except those that the user has given."""
+        fixed = {*given, *self.adapter.get("settings", {})}
+        while True:
+            features = await self.try_features(cluster, self.capabilities)
+            remedies = {
+                name: (value, each.error)
+                for each in features
+                for name, value in each.remedy.items()
+                if name not in fixed and self._config[name] != value
+            }
+            if not remedies or not all(map(cluster.running, cluster.members)):
+                return features
+            self.adopted |= remedies
+            self._config = {**self._config, **{name: value for name, (value, _) in remedies.items()}}
+
+    def describe_adopted(self) -> list[str]:
+        return [
+            f"using --set {name}={format_setting_value(value)}: {error}"
+            for name, (value, error) in self.adopted.items()
+        ]
+
     def find_missing(self, capabilities: Collection[str]) -> Feature | None:
         """Return a feature that `try_features` found missing, and that these capabilities need."""
         return next((each for each in self._missing if each.capabilities.issubset(capabilities)), None)
@@ -210,11 +247,13 @@ class ProtocolSystem(SingleFileSystem):
         self._used = capabilities
         await self.try_features(cluster, capabilities)
         if missing := self.find_missing(capabilities):
-            raise UserError(
+            error = MissingFeatureError(
                 f"{self.adapter.path}: the workload needs {missing.name}, which did not work on the healthy "
                 f"cluster: {missing.error}. `chaos doctor --system` lists the workloads that can run; if the "
                 f"server is only slow, increase --set {PROBE_TIMEOUT.name}"
             )
+            error.has_remedy = bool(missing.remedy)
+            raise error
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return super().describe_guarantee(config) or self.protocol.describe_guarantee(config)
@@ -232,6 +271,7 @@ class ProtocolSystem(SingleFileSystem):
             *(f"{each.name} did not work, and went untested: {each.error}" for each in self._missing),
             *self.protocol.describe_doubts(self._used, spec.config, history, anomalies),
             *list_misspellings(self.adapter),
+            *self.describe_copies(),
             *self._describe_unknown_leader(),
             *iter_abort_hints(anomalies),
             *describe_idle_nodes(self._learned.shards, history),

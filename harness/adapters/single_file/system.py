@@ -39,7 +39,7 @@ from .adapter_client import AdapterClient
 from .admin_actions import describe_admin_actions, run_admin_action
 from .client import create_client, list_client_facing_nodes
 from .cluster_formation import form_cluster
-from .commands import READY_COMMAND, expand_environment, prepare_command
+from .commands import READY_COMMAND, Command, expand_environment, prepare_command
 from .copies import remove_copies
 from .diagnostics import (
     iter_abort_hints,
@@ -120,6 +120,8 @@ class SingleFileSystem(ExternalSystem):
         self.explored_settings = self.adapter.stress_settings
         if self.can_read_wall_clock:
             self.settings += (FAKETIME,)
+        self.commands: dict[str, dict[str, Command]] = {}
+        """The commands of each service and of the first node, with made-up addresses."""
         self._learned = ClientObservations(declared)
         self._probes = itertools.count(1)
         self.lacking = "no node has been probed"
@@ -193,7 +195,16 @@ class SingleFileSystem(ExternalSystem):
         """Check the start command before any node is started."""
         self._config = config
         for host in (*topology.services, topology.nodes[0]):
-            check_commands(self.adapter, host, topology, config)
+            self.commands[host.name] = check_commands(self.adapter, host, topology, config)
+
+    def describe_copies(self) -> Iterator[str]:
+        """Yield a note if the commands name files beside the adapter."""
+        commands = (each for host in self.commands.values() for each in host.values())
+        if names := sorted({name for each in commands for name in each.copies}):
+            yield (
+                f"each server starts with a copy of your {', '.join(names)}: write {{data}}/NAME for a new "
+                "file, or {adapter_dir}/NAME for the original"
+            )
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         return {"leader": (self.name,)}
@@ -319,6 +330,7 @@ class SingleFileSystem(ExternalSystem):
             *([zero_token.NOTE] if is_inferred and spec.workload == "lock" else ()),
             *list_misspellings(self.adapter),
             *iter_abort_hints(anomalies),
+            *self.describe_copies(),
             *self._describe_unknown_leader(),
             *containers.describe_shell_variables(self.adapter),
             *iter_adapter_bug_hints(spec.system, clients, history, anomalies),

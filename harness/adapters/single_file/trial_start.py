@@ -9,8 +9,9 @@ from typing import Any
 
 from ...api.topology import NodeInfo, Topology
 from .adapter import Adapter
-from .commands import INIT, READY_COMMAND, build_start_command
+from .commands import INIT, READY_COMMAND, Command, expand_start_command, resolve_command
 from .containers import configure_container
+from .copies import COPIES
 from .deployment import check_operator_commands
 from .node_info import Node, StartingNode
 from .ports import PORT
@@ -19,8 +20,10 @@ from .services import get_host_adapter
 HOST = "127.0.0.1"
 
 
-def check_commands(adapter: Adapter, host: NodeInfo, topology: Topology, config: Mapping[str, Any]) -> None:
-    """Raise `UserError` if a command or a file of this node or service is invalid."""
+def check_commands(
+    adapter: Adapter, host: NodeInfo, topology: Topology, config: Mapping[str, Any]
+) -> dict[str, Command]:
+    """Return the commands of a node or service by key, with `NODE` for its directory. Raises `UserError`."""
     adapter = get_host_adapter(adapter, host.name)
     group = (host,) if adapter.service else topology.nodes
     members = {each.name: f"{HOST}:{PORT + each.id}" for each in group}
@@ -50,8 +53,17 @@ def check_commands(adapter: Adapter, host: NodeInfo, topology: Topology, config:
         )
         check_operator_commands(adapter, trial)
         if adapter.uses_containers:
-            configure_container(adapter, trial)
-            return
-        for key in ("start", INIT, *([READY_COMMAND] if adapter.service else ())):
-            if adapter.get(key) is not None:
-                build_start_command(adapter, trial, key)
+            container = configure_container(adapter, trial)
+            given = {INIT: container.init_command, "start": container.command}
+            commands = {key: Command(list(words), {}) for key, words in given.items() if words}
+        else:
+            aside = data.with_name(COPIES)
+            commands = {
+                key: resolve_command(adapter, trial, key, expand_start_command(adapter, trial, key), aside)
+                for key in ("start", INIT, *([READY_COMMAND] if adapter.service else ()))
+                if adapter.get(key) is not None
+            }
+    return {
+        key: Command([word.replace(scratch, "NODE") for word in each.words], each.copies)
+        for key, each in commands.items()
+    }

@@ -12,12 +12,13 @@ from typing import Any
 from ...api import registry
 from ...api.anomalies import get_anomaly_definition, severity_sort_key
 from ...api.blame import fill_default_settings
+from ...api.guarantee import read_names
 from ...api.hazards import Hazard, HazardTable, UnshownHazard
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.settings import format_setting_value
 from ...api.spec import Spec
 from ...api.system import System
-from ...api.wire_protocol import PROTOCOL_SETTING
+from ...api.wire_protocol import FORCED, PROTOCOL_SETTING
 from ...api.workload import Workload
 
 
@@ -37,6 +38,7 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
         defaults |= usual
         config = usual | config
     changed = {name for name in given & defaults.keys() if config[name] != defaults[name]}
+    changed -= {*read_names(config, FORCED)}
     # A time limit above its default is safer than the default.
     changed -= {
         expiry.setting

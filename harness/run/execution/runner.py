@@ -130,7 +130,8 @@ class Runner:
 
     async def _run_phases(self, run: RunContext, view: ClusterView) -> None:
         plan = self._plan
-        await startup.start_cluster(run)
+        if not await startup.start_cluster(run):
+            return
         test = self._create_test(run)
         await startup.set_up_workload(run, test)
         await run.cluster.flush_disks()

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import cast
 
 from ...api.cluster import ClientFactory
 from ...api.error_response import ERROR_RESPONSE, InjectsErrors
 from ...api.errors import StartError, UserError
+from ...api.wire_protocol import PROTOCOL_SETTING, MissingFeatureError
 from ...api.workload import Test
 from ...drivers.pool import START_TIMEOUT
+from ..health.probe_crashes import EXIT_DELAY_S, find_probe_crashes
 from ..planning import high_load
 from ..recording import NODE_EXITED
 from .context import RunContext
 
 
-async def start_cluster(run: RunContext) -> None:
-    """Start the nodes and the driver, if any, and wait until they are ready. Raises `UserError`."""
+async def start_cluster(run: RunContext) -> bool:
+    """Start the nodes and the driver, if any, and wait until they are ready. Raises `UserError`.
+
+    Return False if a node has crashed since it became ready, which ends the run.
+    """
     config = run.plan.spec.config
     run.begin_phase("start")
     run.show_wait("the nodes to start", config["start.timeout.ms"])
@@ -26,14 +32,16 @@ async def start_cluster(run: RunContext) -> None:
         run.show_wait("the cluster to become ready", config["ready.timeout.ms"])
         await _wait_until_ready(run)
         _report_failed_starts(run)
-        await _verify_capabilities(run)
+        if not await _verify_capabilities(run):
+            return False
     except UserError as error:
-        if run.simulated or type(error) is not UserError:
+        if run.simulated or type(error) not in (UserError, MissingFeatureError):
             raise
         raise StartError(*error.args) from error
     if run.driven is not None:
         run.show_wait("the driver to start", config[START_TIMEOUT.name])
         await run.driven.verify(run.cluster, config)
+    return True
 
 
 async def set_up_workload(run: RunContext, test: Test) -> None:
@@ -77,12 +85,27 @@ def _report_failed_starts(run: RunContext) -> None:
         run.recording.problems[:] = [each for each in run.recording.problems if each.code != NODE_EXITED]
 
 
-async def _verify_capabilities(run: RunContext) -> None:
+async def _verify_capabilities(run: RunContext) -> bool:
+    """Try the features that the workload needs. Return False if that has made a node crash."""
     plan = run.plan
     required = plan.workload.get_required_capabilities(plan.spec.config)
     if plan.workload.alternative in plan.system.capabilities and not required <= plan.system.capabilities:
         required = {plan.workload.alternative}
-    await plan.system.verify_capabilities(run.cluster, frozenset(required))
+    try:
+        await plan.system.verify_capabilities(run.cluster, frozenset(required))
+    except UserError:
+        if not run.simulated:
+            await asyncio.sleep(EXIT_DELAY_S)
+        if not _record_crashes(run):
+            raise
+        return False
+    return not _record_crashes(run)
+
+
+def _record_crashes(run: RunContext) -> bool:
+    crashes = list(find_probe_crashes(run.cluster)) if PROTOCOL_SETTING in run.plan.spec.config else []
+    run.recording.failures += crashes
+    return bool(crashes)
 
 
 async def _start_nodes(run: RunContext) -> None:

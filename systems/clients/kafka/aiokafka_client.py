@@ -116,7 +116,7 @@ class AiokafkaLog:
                     raise UserError(
                         f"CreateTopics requested {partitions} partitions of '{topic}', but Metadata lists "
                         f"{listed}: start the server without this topic, or set the workload's number of "
-                        f"partitions to {listed}"
+                        f"partitions to {listed}, as in --set produce.partitions={listed}"
                     )
                 await asyncio.sleep(self._config["retry.backoff.ms"] / 1000)
 

@@ -16,6 +16,7 @@ from .wire.request_matching import API_KEYS
 PROBE = "chaos-probe"
 PARTITION = TopicPartition(PROBE, 0)
 POLL_MS = 200
+NO_ISOLATION = "ApiVersions does not list ListOffsets v2, which isolation.level=read_committed needs"
 FENCING_VERSIONS = {"TxnOffsetCommit": 3, "OffsetFetch": 7}
 """The versions of KIP-447. Without them, the client would fall back to ones that permit duplicates."""
 
@@ -36,6 +37,7 @@ class FeatureTrial:
         self._check_health = check_health
         self._waiting = ""
         self._advice = ""
+        self._remedy: dict[str, Any] = {}
 
     async def run(self, capabilities: frozenset[str]) -> list[Feature]:
         """Try the features of these capabilities, except those that build on a missing one."""
@@ -47,7 +49,9 @@ class FeatureTrial:
             ("offsets in transactions", {"log", "groups", "log-transactions"}, self._try_offsets),
         ):
             if needs <= capabilities and not any(each.error and each.capabilities <= needs for each in found):
-                found.append(Feature(name, frozenset(needs), await self._explain(trial())))
+                self._remedy = {}
+                error = await self._explain(trial())
+                found.append(Feature(name, frozenset(needs), error, self._remedy))
         return found
 
     async def _explain(self, trial: Coroutine[Any, Any, None]) -> str:
@@ -71,10 +75,14 @@ class FeatureTrial:
         return ("; ".join(failures.values()) or why) + advice
 
     async def _try_records(self) -> None:
+        if self._config["isolation.level"] == "read_committed" and not self._has_stable_offsets:
+            self._remedy = {"isolation.level": "read_uncommitted"}
+            raise ConnectionError(NO_ISOLATION)
         factor = self._config["replication.factor"]
         self._advice = f" (while creating a topic with --set replication.factor={factor})"
+        self._remedy = {"replication.factor": 1} if factor > 1 else {}
         await self._log.create_topic(PROBE, partitions=1, replication_factor=factor)
-        self._advice = ""
+        self._advice, self._remedy = "", {}
         while lacking := await self._check_health():
             self._waiting = lacking
             await asyncio.sleep(POLL_MS / 1000)
@@ -82,14 +90,20 @@ class FeatureTrial:
         producer = self._log.producer()
         if self._config["enable.idempotence"]:
             self._advice = " (for a broker without idempotence, pass --set enable.idempotence=false)"
+            self._remedy = {"enable.idempotence": False}
         await producer.start()
-        self._advice = ""
+        self._advice, self._remedy = "", {}
         await producer.send(PROBE, b"record", key=b"key", partition=0)
         await producer.close()
         consumer = await self._log.consumer()
         await consumer.assign([PARTITION])
         await self._read(consumer)
+        await consumer.end_offsets([PARTITION])
         await consumer.close()
+
+    @property
+    def _has_stable_offsets(self) -> bool:
+        return max(self._versions.get(API_KEYS["ListOffsets"], ()), default=0) >= 2
 
     async def _try_group(self) -> None:
         # Workloads also read a group's offsets from outside, before it has a member.
@@ -103,6 +117,8 @@ class FeatureTrial:
         await member.close()
 
     async def _try_transaction(self, member: Consumer | None = None) -> None:
+        if not self._has_stable_offsets:
+            raise ConnectionError(NO_ISOLATION)
         producer = self._log.producer(transactional_id=PROBE if member is None else f"{PROBE}-offsets")
         await producer.start()
         await producer.begin()

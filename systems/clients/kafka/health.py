@@ -46,7 +46,9 @@ async def check_health(cluster: Cluster, names: dict[int, str]) -> str:
 
 def _identify_brokers(cluster: Cluster, node: str, metadata: Any) -> dict[int, str]:
     file = cluster.started_with(node)
-    known = name_brokers(metadata, file)
+    known: dict[int, str] = {}
+    for member in cluster.members:  # Only a node's own file has its listening address.
+        known |= name_brokers(metadata, cluster.started_with(member))
     for broker in metadata.brokers:
         if broker.node_id not in known:
             host, port = file.peers[node]

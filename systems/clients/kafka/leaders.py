@@ -38,11 +38,17 @@ def list_logs(topology: Topology) -> Iterator[ReplicatedLog]:
 def name_brokers(metadata: Any, file: NodeFile) -> dict[int, str]:
     """Map the id of each broker that advertises a node's address to that node."""
     nodes = {tuple(address): name for name, address in file.peers.items()}
+    nodes |= dict.fromkeys(_list_own_addresses(file), file.name)
     return {
         each.node_id: nodes[each.host, each.port]
         for each in metadata.brokers
         if (each.host, each.port) in nodes
     }
+
+
+def _list_own_addresses(file: NodeFile) -> list[tuple[Any, ...]]:
+    """Return the addresses that a broker may announce. The bundled clients reach both through a proxy."""
+    return [tuple(file.peers[file.name]), tuple(file.listen)]
 
 
 class BrokerMonitor:
@@ -73,7 +79,7 @@ class BrokerMonitor:
     async def _find_coordinator(self, function: str, key: str) -> list[Event]:
         found = await self._broker.call("FindCoordinator", key=key, key_type=COORDINATORS[function][0])
         subject = f"{function}/{key}"
-        if found.error_code or (found.host, found.port) != tuple(self._file.peers[self._file.name]):
+        if found.error_code or (found.host, found.port) not in _list_own_addresses(self._file):
             return self._claims.give_up(subject)
         return self._claims.claim(subject, SERVES, Claim(subject, SERVES))
 

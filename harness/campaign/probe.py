@@ -1,0 +1,85 @@
+"""Starts the server of a protocol adapter, and chooses the workloads and settings that work on it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ..adapters.single_file.adapter import load_adapter
+from ..api import registry
+from ..api.cluster import Cluster
+from ..api.guarantee import read_names
+from ..api.masking import mask_secrets_in_text
+from ..api.spec import Spec
+from ..api.wire_protocol import FORCED
+from ..client_log import capture_client_log
+from ..run.execution.run_secrets import expand_environment_references
+from ..run.planning.plan import resolve_plan
+
+MAIN_WORKLOADS = (
+    *("produce", "txn", "group", "eos"),
+    *("register", "write-once", "append", "counter", "set", "messages", "log", "lock", "watch"),
+)
+"""The workloads that together use every capability, the most basic of each family first."""
+
+
+class Probe(NamedTuple):
+    spec: Spec
+    """The test, with the settings that the server needs."""
+    choices: list[str]
+    """A sentence for each change to the test."""
+    obstacles: dict[str, str]
+    """Why each workload cannot run, if the server lacks one of its features."""
+
+
+def can_probe(spec: Spec) -> bool:
+    return registry.is_adapter_file_path(spec.system) and bool(load_adapter(Path(spec.system)).protocol)
+
+
+def probe_server(spec: Spec, *, has_workload: bool) -> Probe:
+    """Fit a test to the server. Raises `UserError` if the cluster does not start."""
+    plan = resolve_plan(replace(spec, nemesis="none", schedule=None))
+    system = plan.system
+
+    async def try_features(cluster: Cluster) -> bool:
+        try:
+            await cluster.start()
+            await system.ready(cluster)
+            await system.fit_settings(cluster, spec.settings)
+            return all(map(cluster.running, cluster.members))
+        finally:
+            await cluster.stop()
+
+    with capture_client_log(None):
+        has_survived = plan.backend.run(
+            try_features,
+            system=system,
+            topology=plan.topology,
+            config=expand_environment_references(plan.spec.config, to_run=True),
+            bugs=frozenset(),
+            seed=spec.seed,
+            folder=None,
+        )
+    if not has_survived:  # No feature is known to be missing, and a run will report the crash.
+        return Probe(spec, [], {})
+    offered = {
+        name: each
+        for name, each in registry.load_available("workloads")
+        if each.requires <= system.capabilities
+    }
+    obstacles = {
+        name: f"{missing.name} did not work: {missing.error}"
+        for name, each in offered.items()
+        if (missing := system.find_missing(each.requires))
+    }
+    choices = system.describe_adopted()
+    if settings := {name: value for name, (value, _) in system.adopted.items()}:
+        settings[FORCED.name] = ",".join([*read_names(plan.spec.config, FORCED), *settings])
+        spec = replace(spec, settings={**spec.settings, **settings})
+    usable = [name for name in MAIN_WORKLOADS if name in offered and name not in obstacles]
+    if not has_workload and spec.workload in obstacles and usable:
+        choices.append(f"using --workload {usable[0]} instead of {spec.workload}: {obstacles[spec.workload]}")
+        spec = replace(spec, workload=usable[0])
+    return Probe(spec, [mask_secrets_in_text(each) for each in choices], obstacles)
