@@ -232,7 +232,7 @@ def register_config_file(name: str, text: str) -> None:
 
 
 def has_file_secrets(text: str) -> bool:
-    return bool(_list_file_secrets(text) or _PEM_KEY.search(text))
+    return bool(_list_file_secrets(text) or _PEM_KEY.search(text)) or mask_registered_secrets(text) != text
 
 
 def _list_file_secrets(text: str) -> list[str]:

@@ -32,8 +32,8 @@ def remove_copies(home: Path) -> None:
         with contextlib.suppress(OSError, ValueError):
             original, name = map(Path, json.loads(line))
             copy = home / name
-            is_small = original.stat().st_size <= MAX_CONFIG_BYTES
-            has_secret = is_small and has_file_secrets(original.read_text(errors="replace"))
+            with copy.open(errors="replace") as file:
+                has_secret = has_file_secrets(file.read(MAX_CONFIG_BYTES))
             is_ours = copy.parent.resolve().is_relative_to(home.resolve())
             if is_ours and (has_secret or filecmp.cmp(original, copy, shallow=False)):
                 copy.unlink()

@@ -1,0 +1,64 @@
+"""Commands on a real server whose adapter names the user's own files and secrets."""
+
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from chaos_harness.harness.cli.group import chaos
+
+pytestmark = pytest.mark.real
+ADAPTER = f"""protocol = "redis"
+init_command = "cp first.conf own.conf"
+start = "{sys.executable} store.py {{host}} {{port}} store.db {{fatal}}"
+config_files."first.conf" = "login = ${{STORE_LOGIN}}"
+[settings]
+fatal = "NONE"
+"probe.timeout.ms" = 2000
+"""
+LOGIN = "made-up-login-7"
+
+
+@pytest.fixture
+def invoke(tmp_path, monkeypatch):
+    project = tmp_path / "project"
+    project.mkdir()
+    shutil.copy(Path(__file__).parents[3] / "plugins/one_file/unsynced_store.py", project / "store.py")
+    for name, text in {"store.toml": ADAPTER, "store.db": '["mine", "1"]\n', "own.conf": "mine"}.items():
+        (project / name).write_text(text)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("STORE_LOGIN", LOGIN)
+
+    def read():
+        return {each: (each.read_bytes(), each.stat().st_mtime_ns) for each in project.iterdir()}
+
+    before = read()
+    yield lambda line: CliRunner().invoke(chaos, [*line.split(), "--system", "project/store.toml"])
+    assert read() == before
+
+
+def test_doctor_prints_the_arguments(invoke):
+    done = invoke("doctor")
+    assert done.exit_code == 0, done.output
+    assert "NODE/data/store.db NONE" in done.output
+
+
+def test_run_mentions_its_copies(invoke):
+    done = invoke("test --time-limit 1 --rate 100")
+    assert done.exit_code == 0, done.output
+    assert "a copy of your own.conf, store.db" in done.output
+
+
+def test_search(invoke):
+    done = invoke("explore --runs 1 --jobs 1 --budget 10s --strategy mutate --nemesis none --time-limit 1")
+    assert done.exit_code == 0, done.output
+
+
+def test_crash_in_the_probe_is_a_finding_without_secrets(invoke):
+    done = invoke("test --set fatal=WATCH")
+    assert done.exit_code == 1, done.output
+    assert "crash:SIGABRT" in done.output
+    stored = [each for each in Path("chaos-runs").rglob("*") if each.is_file()]
+    assert not [each for each in stored if LOGIN.encode() in each.read_bytes()]
