@@ -14,6 +14,7 @@ from ..harness.api.settings import format_setting_value
 from ..harness.campaign.runs import RunLine, list_advice_of_series
 from ..harness.campaign.shrink.failure_rate import FailureRate
 from ..harness.campaign.tally import Summary, Tally
+from ..harness.faults.failovers import Failovers
 from ..harness.run.checking.tested import Tested, sum_fault_counts_of_runs
 from ..harness.run.stored.outcome import load_stored_run_outcome
 from .advice import format_entries
@@ -90,7 +91,9 @@ def _format_verdict(summary: Summary, tally: Tally) -> str:
         names = f" ({', '.join(tally.found)})" if tally.found else ""
         return f"invalid: {tally.verdicts[Verdict.INVALID]} of {runs} found a violation{names}"
     if summary.verdict is Verdict.VALID:
-        return f"valid: no violation in {runs}"
+        seen = [run.tested.failovers for run in summary.runs if run.tested and run.tested.failovers]
+        caveat = f", but {seen[0].untested}" if seen and all(each.untested for each in seen) else ""
+        return f"valid: no violation in {runs}{caveat}"
     return f"unknown: {summary.reason}"
 
 
@@ -103,6 +106,9 @@ def _format_fault_and_load_summary(runs: Sequence[RunLine]) -> list[str]:
     total = Tested(
         faults=sum_fault_counts_of_runs(tested),
         rate=missed,
+        failovers=Failovers(
+            tuple(each for one in tested if one.failovers for each in one.failovers.takeovers)
+        ),
         history_full=any(one.history_full for one in tested),
     )
     return [

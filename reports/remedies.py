@@ -38,6 +38,9 @@ REMEDIES = (
             "or checking how the adapter moves leadership"
         ),
     ),
+    ("no-failover", "", "finding out from the node logs why no node took over"),
+    ("replica-unread", "", "finding out from the replica's log why it rejects the reads"),
+    ("recover-failed", "", "correcting the adapter's `recover`"),
     ("too-few-operations", "operations succeeded", "a longer --time-limit or a higher --rate"),
     (
         "checklist-incomplete",

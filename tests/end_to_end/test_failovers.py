@@ -51,7 +51,17 @@ def test_redis_cluster_loses_writes_in_a_failover_that_outlasts_the_drawn_fault(
     result = run(EXAMPLES / "redis_cluster.py", options)
     assert list_losses(result), result["summary"]
     assert result["tested"]["failovers"]["takeovers"][0]["seconds"] > 2
-    assert len(result["tested"]["final_reads"]) == 6
+    assert [each["unanswered"] for each in result["tested"]["final_reads"].values()] == [0] * 6
+
+
+@campaign
+def test_transactions_read_at_the_replica_of_their_shard(run, tmp_path):
+    options = "--workload append --nemesis none --time-limit 8 --clients 6 --set redis.reads=any"
+    result = run(EXAMPLES / "redis_cluster.py", options)
+    assert not any(each["unanswered"] for each in result["tested"]["final_reads"].values())
+    ops = map(json.loads, next(tmp_path.glob("*/history.jsonl")).read_text().splitlines())
+    served = [op for op in ops if op["type"] == "ok" and op["time"] < result["phases"]["main_end_ns"]]
+    assert {op["node"] for op in served} == set(served[0]["shard"].split("+"))
 
 
 @pytest.mark.parametrize("reads", ["any", pytest.param("primary", marks=campaign)])
@@ -69,7 +79,7 @@ def test_node_without_data_is_not_read(run):
 @campaign
 @pytest.mark.parametrize(("failover", "verdict"), [(None, "valid"), (True, "unknown"), (False, "valid")])
 def test_fixed_primary(run, failover, verdict):
-    options = "--nemesis leader-kill --time-limit 8 --set fault.in.flight=false"
+    options = "--nemesis leader-kill --time-limit 8 --nodes 2 --on local --set fault.in.flight=false"
     first_line = run(f"failover = {failover}", options)["summary"].splitlines()[0]
     assert first_line.startswith(verdict)
     assert ("no failover was tested" in first_line) == (failover is not False)

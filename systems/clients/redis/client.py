@@ -52,7 +52,8 @@ class DirectTransactions(DirectClient):
     async def transact(self, operations: Sequence[MicroOperation]) -> list[MicroOperation]:
         steps = [_translate(f, f"{ONE_SLOT}{key}", value) for f, key, value in operations]
         commands = [command for step in steps for command in step]
-        replies = iter(await self.run(lambda connection: _execute(connection, commands)))
+        run = self.run_read if all(f == "r" for f, _, _ in operations) else self.run
+        replies = iter(await run(lambda connection: _execute(connection, commands)))
         done = []
         for (f, key, value), step in zip(operations, steps, strict=True):
             *_, reply = (next(replies) for _ in step)

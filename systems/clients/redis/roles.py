@@ -58,10 +58,10 @@ class RoleReader:
         self._unanswered: Counter[str] = Counter()
 
     async def read(self, connection: RedisConnection) -> Role:
-        role = parse_role(await self._call(connection, "ROLE"))
-        return role if role.name else parse_info(str(await self._call(connection, "INFO")))
+        role = parse_role(await self.call(connection, "ROLE"))
+        return role if role.name else parse_info(str(await self.call(connection, "INFO")))
 
-    async def _call(self, connection: RedisConnection, command: str) -> Any:
+    async def call(self, connection: RedisConnection, command: str) -> Any:
         """Return the reply, or None if the server lacks the command."""
         is_lacking = command in self._unknown or self._unanswered[command] >= MAX_UNANSWERED
         if is_lacking and command not in self._supported:

@@ -11,6 +11,7 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure
@@ -21,10 +22,11 @@ from ..session import client_host_number
 from ..store_protocol import PROBE, REPLICA
 from .commands import Commands
 from .connection import ErrorReply, RedisConnection
-from .replies import REDIRECTS, REJECTIONS, Command, CommandError, prepare, send, write
+from .replies import REDIRECTS, REJECTIONS, CommandError, prepare, send, write
 from .roles import FOLLOWER, RoleReader
 from .settings import TRUST_REDIRECTS
 
+Operation = Callable[[RedisConnection], Awaitable[Any]]
 MAX_REDIRECTS = 3
 MAX_PROBE_KEYS = 200
 """How many keys are tried in order to find one that a node serves itself."""
@@ -48,7 +50,6 @@ class Routing:
     skipped: Counter[str] = field(default_factory=Counter)
     """For each client host, how many nodes have answered a write with an error of unknown meaning."""
     has_trusted_redirect: bool = False
-    lacks_readonly: bool = False
     node_shards: dict[str, str] = field(default_factory=dict)
     """The shard of each node, if the cluster has several."""
     key_shards: dict[object, str] = field(default_factory=dict)
@@ -87,7 +88,7 @@ class DirectClient(Commands):
         connection = self._use(self.home)
         for key in (PROBE, *(f"{PROBE}-shard-{number}" for number in range(MAX_PROBE_KEYS))):
             try:
-                await self._read_copy(connection, ("GET", key))
+                await self._read_copy(partial(send, command=("GET", key)), connection)
             except CommandError as error:
                 if not error.addresses:
                     raise DefiniteFailure(str(error)) from None
@@ -97,37 +98,28 @@ class DirectClient(Commands):
                 return key
         return None
 
-    async def _read_copy(self, connection: RedisConnection, words: Command) -> Any:
+    async def _read_copy(self, read: Operation, connection: RedisConnection) -> Any:
         """Read the node's own copy. A replica of Redis Cluster redirects until it has received READONLY."""
         try:
-            return await send(connection, words)
+            return await read(connection)
         except CommandError as error:
-            if not error.is_redirect or self._routing.lacks_readonly:
+            if not error.is_redirect or await self._routing.roles.call(connection, "READONLY") is None:
                 raise
-            try:
-                await connection.call("READONLY")
-            except (DefiniteFailure, OSError):
-                # Some servers ignore an unknown command, or close the connection.
-                self._routing.lacks_readonly = not self._routing.node_shards
-                raise error from None
-        return await send(connection, words)
+        return await read(connection)
 
     async def read(self, *words: str | int) -> Any:
-        read = self._read_copy if self._reads_anywhere else send
-        return await self.run(
-            lambda connection: read(connection, words), words[1], anywhere=self._reads_anywhere
-        )
+        return await self.run_read(partial(send, command=words), words[1])
+
+    async def run_read(self, read: Operation, key: object = None) -> Any:
+        """Run an operation that only reads, at a replica too if the settings allow that."""
+        if self._reads_anywhere:
+            return await self.run(partial(self._read_copy, read), key, anywhere=True)
+        return await self.run(read, key)
 
     async def write(self, *words: str | bytes | int) -> Any:
         return await self.run(lambda connection: write(connection, words), words[1])
 
-    async def run(
-        self,
-        operation: Callable[[RedisConnection], Awaitable[Any]],
-        key: object = None,
-        *,
-        anywhere: bool = False,
-    ) -> Any:
+    async def run(self, operation: Operation, key: object = None, *, anywhere: bool = False) -> Any:
         """Run an operation on one connection, and again at each node to which it is redirected."""
         self._key = key
         try:

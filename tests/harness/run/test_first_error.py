@@ -136,3 +136,10 @@ def test_pattern_that_is_invalid_or_matches_anything_is_rejected(pattern):
 def test_colours_are_not_quoted():
     line = "2026-12-27 10:10:36 [error] <0.764.0> ** Generic server memory_monitor terminating"
     assert find_first_error(f"\x1b[38;5;160m{line}\x1b[0m\n", 1).text == line
+
+
+def test_abort_quotes_the_logged_reason_and_keeps_its_name():
+    log = "[ERROR] WSREP: Will never receive state. Need to abort.\n[Note] WSREP: Terminated.\n"
+    error = find_first_error(log, 134)
+    assert (error.cause, error.text.endswith("Need to abort.")) == ("SIGABRT", True)
+    assert find_first_error(log, 139).text == "it was ended by SIGSEGV"
