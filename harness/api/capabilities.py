@@ -6,7 +6,7 @@ system has permanently rejected this client. Any other exception means that the 
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeVar, runtime_checkable
 
 T = TypeVar("T")
@@ -234,6 +234,29 @@ class TopicListing(Protocol):
 
     async def list_topics(self) -> dict[str, int]:
         """Return the number of partitions of each topic."""
+        ...
+
+
+SCRATCH_PREFIX = "chaos-contract"
+"""The start of the name of every topic, group and transactional ID that `ContractChecks` creates."""
+
+
+class ContractFinding(NamedTuple):
+    """A check that the server has failed, or else one that could not be completed."""
+
+    check: str
+    detail: str
+    is_violation: bool = False
+
+
+@runtime_checkable
+class ContractChecks(Protocol):
+    """An optional method of a `Log`, which is called after the final reads if the cluster has recovered."""
+
+    async def check_contract(
+        self, capabilities: Collection[str], partitions: Sequence[TopicPartition]
+    ) -> list[ContractFinding]:
+        """Check the requests of these capabilities that no workload sends. `partitions` are only read."""
         ...
 
 

@@ -15,13 +15,31 @@ from typing import Literal, NamedTuple
 
 from .errors import PROGRAMMING_ERRORS
 
-Defect = Literal["undecodable", "wrong-type", "duplicate-row", "wrong-key", "checksum"]
+Defect = Literal[
+    "undecodable",
+    "wrong-type",
+    "duplicate-row",
+    "wrong-key",
+    "checksum",
+    "changed-value",
+    "changed-key",
+    "changed-headers",
+    "changed-timestamp",
+    "changed-record",
+    "changed-commit",
+]
 DEFECTS: dict[Defect, str] = {
     "undecodable": "cannot be decoded",
     "wrong-type": "has the wrong type or shape",
     "duplicate-row": "has two rows for one primary key",
     "wrong-key": "belongs to another key or request",
     "checksum": "has a wrong checksum",
+    "changed-value": "has a record whose value is not the one that was sent (null and empty differ)",
+    "changed-key": "has a record whose key is not the one that was sent",
+    "changed-headers": "has a record whose headers are not those that were sent",
+    "changed-timestamp": "has a record whose timestamp is not the one that was sent",
+    "changed-record": "has a record that has gained a key or lost its headers",
+    "changed-commit": "has an offset and metadata that were not committed together",
 }
 MAX_QUOTED = 200
 _PACKAGE = __name__.partition(".")[0]

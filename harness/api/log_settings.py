@@ -41,6 +41,25 @@ FINAL_SENTINEL = Scope("workload")(
     False,
     "If a final read stops before the end offset, append a record to learn whether the rest is empty",
 )
+RECORD_FIELDS = Scope("workload")(
+    "record.fields",
+    True,
+    "Send keys, headers and commit metadata, and verify them and the timestamps on reading. Drivers do not",
+)
+COMPRESSION = Scope("workload")(
+    "record.compression", True, "Compress one batch in eight with gzip. Drivers do not"
+)
+BEYOND_END = Scope("workload")(
+    "final.beyond.end",
+    True,
+    "Let the final read fetch beyond the end offset, so that a wrong end offset is not taken for a loss",
+)
+FINAL_CONTRACT = Scope("workload")(
+    "final.contract",
+    True,
+    "After the final reads, check the search by time, deletions, and requests that must be rejected",
+)
+CONTRACT_SETTINGS = (RECORD_FIELDS, COMPRESSION, FINAL_CONTRACT)
 VISIBILITY_DELAY = Scope("harness")(
     "visibility.delay.ms",
     0,

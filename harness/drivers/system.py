@@ -11,6 +11,7 @@ from ..api import guarantee
 from ..api.capabilities import DefiniteFailure, StoreFeatures
 from ..api.cluster import Cluster
 from ..api.errors import UserError
+from ..api.log_settings import COMPRESSION, RECORD_FIELDS
 from ..api.settings import Setting
 from ..api.storage_checks import ReplicaDigest
 from ..api.system import System
@@ -71,7 +72,9 @@ class DrivenSystem:
         if capability in KAFKA:
             brokers = [n.name for n in cluster.topology.with_role("broker") if n.name in cluster.members]
             bootstrap = ",".join("{}:{}".format(*cluster.address(name, client=host)) for name in brokers)
-            reference = self._system.client(capability, cluster, host, config)
+            # A driver neither derives fields nor needs a codec, and shares its records with this client.
+            plain = {**config, RECORD_FIELDS.name: False, COMPRESSION.name: False}
+            reference = self._system.client(capability, cluster, host, plain)
             return kafka.KafkaClient(session, reference, bootstrap, host, config)
         if capability == "watches":
             return stores.WatchClient(session)

@@ -29,6 +29,7 @@ from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
 from ...harness.api.impact import Measure
+from ...harness.api.log_settings import CONTRACT_SETTINGS
 from ...harness.api.results import Result
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok
@@ -117,6 +118,7 @@ class CompactedKv(Workload):
             "Make a run unknown if no node reports a compaction and the last view reads every record",
         ),
         WITNESS_SHARE,
+        *CONTRACT_SETTINGS,
     )
     checkers = ("compaction", "liveness", "availability")
     default_rate = 60.0

@@ -16,6 +16,7 @@ from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
+from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.results import Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Test
@@ -49,6 +50,8 @@ class Fanout(SoleConsumers, ReadsLogBack):
             minimum=1,
             maximum=1_000,
         ),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     checkers = ("delivery", "log", "liveness", "availability")
     default_rate = 60.0
@@ -85,7 +88,7 @@ class Fanout(SoleConsumers, ReadsLogBack):
             isolation,
             unrecorded=self.unrecorded.setdefault(slot, []),
         )
-        reader = Reader(log, isolation, high_watermark=False)
+        reader = Reader(log, isolation, high_watermark=False, config=test.config)
         handlers = {"send": sender.send, "poll": follower.poll, "final-read": reader.final_read}
         return LogClient(handlers, (sender, follower, reader))
 

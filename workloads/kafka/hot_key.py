@@ -31,6 +31,7 @@ from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Pause, Phases, Rate, Stateless, Wait
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
+from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Scope, Setting
@@ -51,7 +52,7 @@ from .operations.records import (
     parse_topic_partition_name,
 )
 from .operations.rereading import ReadsLogBack
-from .operations.send import Sender
+from .operations.send import Sender, sends_keys
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
 workload = Scope("workload")
@@ -88,6 +89,8 @@ class HotKey(OneTopic, ReadsLogBack):
         ),
         make_partition_count_setting("hot-key", TOPIC, 4),
         workload("hot-key.poll.records", 15, "Maximum number of records per poll", minimum=1, maximum=1_000),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     slow_consumers = True
     checkers = ("skew", "log", "liveness", "availability")
@@ -141,8 +144,8 @@ class HotKey(OneTopic, ReadsLogBack):
         consumers = _get_consumer_workers(test.concurrency, test.config)
         own = [p for p in self.get_partitions(config) if consumers[p.partition % len(consumers)] == slot]
         tail = TailingConsumer(log, own, self._reached.setdefault(slot, {}), isolation)
-        sender = Sender(log)
-        reader = Reader(log, isolation, high_watermark=False)
+        sender = Sender(log, keyed=sends_keys(test.config))
+        reader = Reader(log, isolation, high_watermark=False, config=test.config)
         counter = _CountingConsumer(log, tail, self._counts, own, config, isolation)
         handlers = {
             "send": sender.send,

@@ -26,6 +26,7 @@ from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
+from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Setting
@@ -40,7 +41,7 @@ from .operations.partitioners import NAMES, Partitioner, create_partitioner
 from .operations.poll import Polls, TailingConsumer
 from .operations.records import list_partitions
 from .operations.rereading import ReadsLogBack
-from .operations.send import Sender
+from .operations.send import Sender, sends_keys
 from .operations.single_topic import OneTopic, make_partition_count_setting
 
 TOPIC = "events"
@@ -84,6 +85,8 @@ class KeyedOrder(OneTopic, ReadsLogBack):
             minimum=0,
             maximum=1_000,
         ),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     checkers = ("keyed-order", "log", "liveness", "availability")
     default_rate = 60.0
@@ -130,9 +133,9 @@ class KeyedOrder(OneTopic, ReadsLogBack):
         isolation = str(test.config.get("isolation.level", "read_committed"))
         consumers = _get_consumer_workers(test.concurrency)
         own = [p for p in self.get_partitions(test.config) if consumers[p.partition % len(consumers)] == slot]
-        sender = Sender(log)
+        sender = Sender(log, keyed=sends_keys(test.config))
         tail = TailingConsumer(log, own, self._reached.setdefault(slot, {}), isolation)
-        reader = Reader(log, isolation, high_watermark=False)
+        reader = Reader(log, isolation, high_watermark=False, config=test.config)
         handlers = {
             "send": sender.send,
             "grow": PartitionAdder(log).add_partitions,

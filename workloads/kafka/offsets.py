@@ -17,6 +17,7 @@ from typing import Any
 from ...harness.api.capabilities import Consumer, Log, TopicPartition
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Once, Phases, Rate, Repeat
+from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, ok
 from .operations.draining import WriteUntilSuccess
@@ -36,7 +37,11 @@ class Offsets(OneTopic, ReadsLogBack):
     topic = TOPIC
     two_for = "one to send and one to query offsets"
     description = "queries end offsets while other clients write: does an end offset ever move backwards?"
-    settings: tuple[Setting, ...] = (make_partition_count_setting("offsets", TOPIC),)
+    settings: tuple[Setting, ...] = (
+        make_partition_count_setting("offsets", TOPIC),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
+    )
     operation_kinds: Mapping[str, str] = {"end-offset": "read"}
     checkers = ("offsets", "log", "liveness", "availability")
     default_rate = 80.0
@@ -51,7 +56,12 @@ class Offsets(OneTopic, ReadsLogBack):
         log: Log = test.system.client("log", test.cluster, host, test.config)
         sender = Sender(log)
         probe = Probe(log, self.get_partitions(test.config))
-        reader = Reader(log, str(test.config.get("isolation.level", "read_committed")), high_watermark=False)
+        reader = Reader(
+            log,
+            str(test.config.get("isolation.level", "read_committed")),
+            high_watermark=False,
+            config=test.config,
+        )
         handlers = {
             "send": sender.send,
             "end-offset": probe.read_end_offsets,

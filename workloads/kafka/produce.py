@@ -15,6 +15,8 @@ from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Rate
 from ...harness.api.log_settings import (
+    BEYOND_END,
+    CONTRACT_SETTINGS,
     FINAL_PROGRESS,
     FINAL_SENTINEL,
     NEW_TOPIC_INTERVAL,
@@ -72,6 +74,8 @@ class Produce(OneTopic, ReadsLogBack):
         NEW_TOPIC_INTERVAL,
         FINAL_PROGRESS,
         FINAL_SENTINEL,
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     checkers = ("log", "availability")
     default_rate = 40.0
@@ -108,7 +112,11 @@ class Produce(OneTopic, ReadsLogBack):
         )
         self._tails[slot] = process, tail
         reader = Reader(
-            log, isolation, high_watermark=False, sentinel=bool(test.config.get(FINAL_SENTINEL.name))
+            log,
+            isolation,
+            high_watermark=False,
+            sentinel=bool(test.config.get(FINAL_SENTINEL.name)),
+            config=test.config,
         )
         handlers = {
             "send": sender.send,

@@ -24,6 +24,7 @@ from typing import Any
 from ...harness.api.capabilities import Consumer, DefiniteFailure, Log, Record, TopicPartition
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat, Stateless, Wait
+from ...harness.api.log_settings import CONTRACT_SETTINGS
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .operations.draining import BacklogDrain, WriteUntilSuccess
@@ -52,7 +53,10 @@ class Queue(OneTopic):
     two_for = "one to enqueue and one to dequeue"
     description = "uses a topic as a queue: is each element dequeued exactly once, and in order?"
     requires = frozenset({"log", "groups"})
-    settings: tuple[Setting, ...] = (make_partition_count_setting("queue", TOPIC),)
+    settings: tuple[Setting, ...] = (
+        make_partition_count_setting("queue", TOPIC),
+        *CONTRACT_SETTINGS,
+    )
     checkers = ("total-queue", "fifo", "liveness", "availability")
     default_rate = 60.0
     default_concurrency = 6

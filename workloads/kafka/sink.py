@@ -34,6 +34,7 @@ from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait, get_shrunk_ms
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
+from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Scope, Setting
@@ -98,6 +99,8 @@ class Sink(ReadsLogBack):
         _make_probability_setting(
             "sink.stall.probability", 0.02, "Fraction of batches in which the pipeline stalls and is replaced"
         ),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     checkers = ("delivery", "log", "availability")
     default_rate = 50.0
@@ -174,7 +177,7 @@ class Sink(ReadsLogBack):
             database = PostgresDatabase(cast(Mode, config["sink.mode"]), str(config["sink.url"]))
         sender = Sender(log)
         pipeline = _Pipeline(log, database, test, process)
-        reader = Reader(log, isolation, high_watermark=False)
+        reader = Reader(log, isolation, high_watermark=False, config=test.config)
         handlers = {
             "send": sender.send,
             "sink": pipeline.copy_batch_to_database,

@@ -20,6 +20,7 @@ from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
+from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.results import Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Test
@@ -60,6 +61,8 @@ class SlowConsumer(SoleConsumers, ReadsLogBack):
             minimum=0.001,
             maximum=1_000,
         ),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     slow_consumers = True
     checkers = ("delivery", "log", "liveness", "availability")
@@ -90,7 +93,7 @@ class SlowConsumer(SoleConsumers, ReadsLogBack):
             max_records=records,
             unrecorded=self.unrecorded.setdefault(slot, []),
         )
-        reader = Reader(log, isolation, high_watermark=False)
+        reader = Reader(log, isolation, high_watermark=False, config=test.config)
         handlers = {
             "send": sender.send,
             "poll": follower.poll,

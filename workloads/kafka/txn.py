@@ -32,6 +32,8 @@ from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
 from ...harness.api.log_settings import (
+    BEYOND_END,
+    CONTRACT_SETTINGS,
     FINAL_PROGRESS,
     FINAL_SENTINEL,
     NEW_TOPIC_INTERVAL,
@@ -110,6 +112,8 @@ class Txn(ReadsLogBack):
         workload(
             "elle.model", "kafka", "The data model that the history is checked against", choices=("kafka",)
         ),
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
     )
     checkers = ("elle", "log", "liveness", "availability")
     default_rate = 30.0
@@ -167,7 +171,11 @@ class Txn(ReadsLogBack):
             on_new_consumer=lambda tail: self._tails.update({slot: (process, tail)}),
         )
         reader = Reader(
-            log, isolation, high_watermark=True, sentinel=bool(test.config.get(FINAL_SENTINEL.name))
+            log,
+            isolation,
+            high_watermark=True,
+            sentinel=bool(test.config.get(FINAL_SENTINEL.name)),
+            config=test.config,
         )
         handlers = {"txn": instances.run_transaction, "poll": instances.poll, "final-read": reader.final_read}
         admin = HungTransactions(log).handlers | TopicClient(test, log).handlers

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
 
@@ -106,7 +107,8 @@ class Runner:
             if run.driven is not None:
                 run.driven.pool.close()
             recording.phases.end_ns = recording.end_ns = cluster.now_ns()
-            recording.steps = dict(sorted(cluster.steps.items()))
+            steps = Counter(cluster.steps) - (run.health.contract.steps if run.health else Counter())
+            recording.steps = dict(sorted(steps.items()))
         run.show_wait("the nodes to stop", STOP_TIMEOUT_S * 1000)
         await run.stop_cluster()
         recording.trace_digest = cluster.trace_digest()
@@ -115,6 +117,8 @@ class Runner:
         run.begin_phase("check")
 
     def _handle_event(self, run: RunContext, view: ClusterView, event: NodeEvent) -> None:
+        if run.health is not None and run.health.contract.has_caused(event):
+            return
         self._recording.events.append(event)
         self._record_event(event)
         view.observe(event)

@@ -19,7 +19,7 @@ from ...api.failures import FAILED_RECOVERY, Failure
 from ...api.generators import Generator
 from ...api.guarantee import ALLOWED, BLAMED, read_names
 from ...api.history.history import HistoryWriter
-from ...api.log_settings import FINAL_PROGRESS
+from ...api.log_settings import FINAL_CONTRACT, FINAL_PROGRESS
 from ...api.workload import Test
 from ...drivers.system import KAFKA, DrivenSystem
 from ..execution.workers import Worker
@@ -29,6 +29,7 @@ from . import log_probe
 from .exit_causes import ExitCauses
 from .failing_keys import READ, WRITE, Probes
 from .fair_clock import SAMPLE_S, FairClock
+from .log_contract import LogContract
 from .stalls import RETRY_S, StallMonitor
 from .stalls import TIMEOUT as STALL_TIMEOUT
 from .storage_checks import CHECK_FAILED, TIMEOUT, StorageInspection
@@ -86,6 +87,7 @@ class HealthChecks:
         self.stalls = StallMonitor(
             plan, self._cluster, writer.ops, recording.failures, self._find_doubt, self._is_retrying
         )
+        self.contract = LogContract()
         self._has_resumed = False
         """True while the workload runs again after the final reads."""
         self.generator: Generator | None = None
@@ -264,6 +266,7 @@ class HealthChecks:
                 await self._probe_keys(run_workers, READ)
                 await self._probe_log()
         self.stalls.finish()
+        await self._check_contract()
         if any(each.code == "recovery-timeout" for each in self._recording.problems):
             await self._examine_recovery()
         if self._watching is not None and self._watching.done():
@@ -340,6 +343,18 @@ class HealthChecks:
         self._show_wait("the failing keys to work again", wait_s * 1000)
         probes = Probes(lambda: stalls.list_key_probes(group))
         await self._run_unrecorded(run_workers, probes, is_over, deadline_ns)
+
+    async def _check_contract(self) -> None:
+        recording, config = self._recording, self._test.config
+        if not config.get(FINAL_CONTRACT.name) or self._pool is not None:
+            return
+        has_ended_early = any(each.ended_run for each in recording.failures)
+        if has_ended_early or None in (recording.phases.recovered_ns, recording.phases.read_back_ns):
+            return
+        self._show_wait("the contract checks", config["final.timeout.ms"])
+        await self.contract.check(
+            self._test, self._plan.workload.get_required_capabilities(config), recording
+        )
 
     async def _probe_log(self) -> None:
         """Test the partitions and coordinators of a log that may still be failing."""

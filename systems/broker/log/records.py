@@ -79,18 +79,18 @@ def correct_max_timestamp(header: BatchHeader, batch: bytes) -> bytes:
     return copy_with_max_timestamp(batch, max(timestamps, default=-1))
 
 
-def find_record_by_time(header: BatchHeader, batch: bytes, timestamp_ms: int) -> tuple[int, int]:
-    """Return (offset, timestamp) of the batch's first record at or after `timestamp_ms`.
-
-    For a compressed batch, return the batch's first offset; the consumer skips the earlier records.
+def find_record_by_time(
+    header: BatchHeader, batch: bytes, timestamp_ms: int, start_offset: int = 0
+) -> tuple[int, int]:
+    """Return (offset, timestamp) of the batch's first record from `start_offset` on whose timestamp is at
+    least `timestamp_ms`, or (-1, -1).
     """
-    if header.is_compressed or header.uses_log_append_timestamps:
-        return header.base_offset, header.max_timestamp
     for record in iter_records(header, batch):
-        timestamp = header.base_timestamp + record.timestamp_delta
-        if timestamp >= timestamp_ms:
+        own = header.base_timestamp + record.timestamp_delta
+        timestamp = header.max_timestamp if header.uses_log_append_timestamps else own
+        if timestamp >= timestamp_ms and record.offset >= start_offset:
             return record.offset, timestamp
-    return header.base_offset, header.max_timestamp
+    return -1, -1
 
 
 def encode_record(offset_delta: int, key: bytes | None, value: bytes | None) -> bytes:

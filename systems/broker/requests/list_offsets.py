@@ -13,8 +13,10 @@ from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
 from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
-from ..log.batch import parse_batch_header
-from ..log.records import find_record_by_time
+from ..log.batch import CorruptBatch, parse_batch_header
+from ..log.compression import BadCompression
+from ..log.records import BadRecords, find_record_by_time
+from ..replication.leader import Leader
 from ..replication.replicas import ReplicaManager
 
 LIST_OFFSETS = 2
@@ -86,13 +88,7 @@ class ListOffsets(Service):
                 wanted = part.timestamp
                 if wanted == MAX_TIMESTAMP:
                     wanted = leader.find_max_timestamp(end)
-                found = leader.find_batch_by_time(wanted, end) if wanted >= 0 else None
-                offset = -1
-                timestamp = -1
-                if found is not None:
-                    header = parse_batch_header(found[1], check_crc=False)
-                    offset, timestamp = find_record_by_time(header, found[1], wanted)
-                    offset = max(offset, leader.log_start_offset)
+                offset, timestamp = _search_by_time(leader, wanted, end)
             epoch = -1
             if offset >= 0:
                 # At the end of the log, report the epoch that would write the next record.
@@ -148,3 +144,21 @@ class ListOffsets(Service):
             "leader_epoch": end.epoch,
             "end_offset": end.end_offset,
         }
+
+
+def _search_by_time(leader: Leader, time_ms: int, end: int) -> tuple[int, int]:
+    """Return the offset and timestamp of the first record at or after `time_ms`, or (-1, -1)."""
+    if time_ms < 0 or (first := leader.find_batch_by_time(time_ms, end)) is None:
+        return -1, -1
+    start = leader.log_start_offset
+    try:
+        # DeleteRecords or compaction may have removed the matching records of the first batch.
+        for batch in leader.read_batches(max(first[0], start), end):
+            offset, timestamp = find_record_by_time(
+                parse_batch_header(batch, check_crc=False), batch, time_ms, start
+            )
+            if offset >= 0:
+                return offset, timestamp
+    except (CorruptBatch, BadRecords, BadCompression) as error:
+        raise KafkaError(ErrorCode.corrupt_message, str(error)) from None
+    return -1, -1

@@ -18,15 +18,23 @@ from aiokafka import errors as kafka
 from aiokafka.client import AIOKafkaClient
 from aiokafka.protocol.admin import CreatePartitionsRequest, CreateTopicsRequest
 
-from ....harness.api.capabilities import Consumer, GroupMember, OpenTransaction, Producer, TopicPartition
+from ....harness.api.capabilities import (
+    Consumer,
+    ContractFinding,
+    GroupMember,
+    OpenTransaction,
+    Producer,
+    TopicPartition,
+)
 from ....harness.api.errors import UserError
 from ....harness.api.log_records import adapt_producer
-from ....harness.api.log_settings import VARIED_FETCHES
+from ....harness.api.log_settings import COMPRESSION, RECORD_FIELDS, VARIED_FETCHES
 from ....harness.api.node import Address
 from . import kip890, open_transactions
 from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
+from .contract.suite import Suite
 from .fetch_limits import vary_fetch_limits
 from .join_timeout import extend_join_timeout
 from .metadata_backoff import add_metadata_backoff
@@ -76,6 +84,7 @@ class AiokafkaLog:
         """Whether `read_committed` consumers compare end offsets with a fetch (see `stable_offsets`)."""
         self.extends_joins = False
         """Whether JoinGroup may take longer than other requests (see `join_timeout`)."""
+        self._has_fields = bool(self._config.get(RECORD_FIELDS.name))
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
@@ -162,6 +171,8 @@ class AiokafkaLog:
             delivery_timeout_ms=delivery_ms,
             clock_offset_ms=config["producer.clock.offset.ms"],
             names=self._names,
+            has_fields=self._has_fields,
+            compresses=bool(config.get(COMPRESSION.name)),
         )
         return adapt_producer(producer, config, is_transactional=transactional_id is not None)
 
@@ -170,6 +181,7 @@ class AiokafkaLog:
             self._create_library_consumer,
             self._build_consumer_options(group, isolation),
             assignor=None if group is None else self._assignor,
+            has_fields=self._has_fields,
         )
         await consumer.start()
         return consumer
@@ -182,7 +194,11 @@ class AiokafkaLog:
         }
         strategy = config["partition.assignment.strategy"] if self._assignor is None else None
         consumer = AiokafkaConsumer(
-            self._create_library_consumer, options, strategy=strategy, assignor=self._assignor
+            self._create_library_consumer,
+            options,
+            strategy=strategy,
+            assignor=self._assignor,
+            has_fields=self._has_fields,
         )
         await consumer.start()
         return consumer
@@ -258,6 +274,11 @@ class AiokafkaLog:
     async def abort_transaction(self, partition: TopicPartition, txn: OpenTransaction) -> None:
         async with self._open_aiokafka_client() as client, translate_aiokafka_errors():
             await open_transactions.abort_transaction(client, partition, txn)
+
+    async def check_contract(
+        self, capabilities: Collection[str], partitions: Sequence[TopicPartition]
+    ) -> list[ContractFinding]:
+        return await Suite(self, self._brokers, self._config).run(capabilities, partitions)
 
     def _get_common_client_options(self) -> dict[str, Any]:
         return {

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from aiokafka import ConsumerRebalanceListener
@@ -18,6 +19,7 @@ from ....harness.api.log_records import strip_padding
 from .assignors import create_assignors
 from .consumer_membership import ConsumerMembership
 from .end_offsets import fetch_end_offsets_with_epochs
+from .fields import derive_metadata, fetch_verified_commits, verify_record
 from .kip890 import Member
 from .membership import Membership
 from .outcomes import track_unknown_attempts, translate_aiokafka_errors
@@ -38,13 +40,15 @@ class AiokafkaConsumer:
         *,
         strategy: str | None = None,
         assignor: str | None = None,
+        has_fields: bool = False,
     ) -> None:
         """Create the consumer.
 
         For a classic group member, pass `strategy` (`partition.assignment.strategy`). For a KIP-848 member,
         pass `assignor` (`group.remote.assignor`), which takes effect at subscription. With neither,
-        aiokafka's group handling is unchanged.
+        aiokafka's group handling is unchanged. `has_fields` is the setting `record.fields`.
         """
+        self._has_fields = has_fields
         self._strategy = strategy
         self._assignor = assignor
         self._client_id: str = options["client_id"]
@@ -86,7 +90,7 @@ class AiokafkaConsumer:
             await self._consumer.start()
         if self._strategy is not None:
             self._membership = Membership(self._consumer._coordinator, self._strategy)
-        self._track_commit_attempts()
+        self._watch_commits()
 
     async def assign(self, partitions: Sequence[TopicPartition]) -> None:
         wanted = [LibraryPartition(*p) for p in partitions]
@@ -105,7 +109,7 @@ class AiokafkaConsumer:
         if self._assignor is not None and self._membership is None:
             coordinator = self._consumer._coordinator
             self._membership = ConsumerMembership(coordinator, self._client_id, assignor=self._assignor)
-            self._track_commit_attempts()
+            self._watch_commits()
         listener = _Listener(self._record_membership_on_assignment, on_assigned, on_revoked)
         async with translate_aiokafka_errors():
             self._consumer.subscribe(list(topics), listener=listener)
@@ -133,6 +137,9 @@ class AiokafkaConsumer:
         if found:
             self._polled = self.membership
             self._assignments_at_poll = self._assignments
+        for records in found.values() if self._has_fields else ():
+            for record in records:
+                verify_record(record)
         return [
             Record(
                 topic=partition.topic,
@@ -178,19 +185,25 @@ class AiokafkaConsumer:
             offset = await self._consumer.committed(LibraryPartition(*partition))
         return None if offset is None else int(offset)
 
+    def build_commits(self, offsets: Mapping[TopicPartition, int]) -> dict[Any, OffsetAndMetadata]:
+        """Return the offsets with their metadata, in aiokafka's types."""
+        return {
+            LibraryPartition(*p): OffsetAndMetadata(
+                offset, derive_metadata(p[1], offset) if self._has_fields else ""
+            )
+            for p, offset in sorted(offsets.items())
+        }
+
     async def commit(self, offsets: Mapping[TopicPartition, int]) -> None:
         async with translate_aiokafka_errors():
-            await self._consumer.commit({LibraryPartition(*p): o for p, o in sorted(offsets.items())})
+            await self._consumer.commit(self.build_commits(offsets))
 
     async def commit_as(self, membership: Member, offsets: Mapping[TopicPartition, int]) -> bool:
         assert self._membership is not None, (
             "commit_as requires a consumer that was created as a group member"
         )
         async with translate_aiokafka_errors() as attempts:
-            await self._membership.commit_as(
-                membership,
-                {LibraryPartition(*p): OffsetAndMetadata(o, "") for p, o in sorted(offsets.items())},
-            )
+            await self._membership.commit_as(membership, self.build_commits(offsets))
         return any(isinstance(error, RequestTimedOutError | KafkaConnectionError) for error in attempts)
 
     async def seek_to_committed(self) -> dict[TopicPartition, int]:
@@ -245,13 +258,16 @@ class AiokafkaConsumer:
             found = await self._consumer.beginning_offsets([LibraryPartition(*partition)])
         return int(found[LibraryPartition(*partition)])
 
-    def _track_commit_attempts(self) -> None:
-        """Wrap aiokafka's offset commit method so that it records commit attempts whose outcome is
-        unknown. Call this again whenever that method has been replaced.
+    def _watch_commits(self) -> None:
+        """Wrap aiokafka's methods so that they record commit attempts whose outcome is unknown, and verify
+        fetched commits. Call this again whenever those methods have been replaced.
         """
         if self.group is not None:
             coordinator = self._consumer._coordinator
             coordinator._do_commit_offsets = track_unknown_attempts(coordinator._do_commit_offsets)
+            if self._has_fields:
+                fetch = coordinator._do_fetch_commit_offsets
+                coordinator._do_fetch_commit_offsets = partial(fetch_verified_commits, fetch)
 
     def _get_owned_partitions(self) -> tuple[Sequence[TopicPartition], int]:
         return (

@@ -402,7 +402,8 @@ class Consumer(AIOKafkaConsumer):
                 index, offset, *_ = answer
                 self._raise_for_error_code(_get_partition_error_code(answer, response.API_VERSION))
                 if offset >= 0:
-                    found[TopicPartition(topic, index)] = OffsetAndMetadata(offset, "")
+                    metadata = answer[3 if response.API_VERSION >= 5 else 2]  # v5 adds the leader epoch.
+                    found[TopicPartition(topic, index)] = OffsetAndMetadata(offset, metadata)
         return found
 
     def _raise_for_error_code(self, code: int) -> None:

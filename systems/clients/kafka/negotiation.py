@@ -11,17 +11,34 @@ from .wire.messages import build_request
 TIMEOUT_MS = 2_000
 API_VERSIONS = 18
 REQUESTS = {
+    "Produce": (0, range(3, 12), 7),
     "ListOffsets": (2, range(1, 10), 2),
     "Metadata": (3, range(1, 13), 7),
+    "OffsetCommit": (8, range(2, 9), 5),
+    "OffsetFetch": (9, range(1, 7), 3),
     "FindCoordinator": (10, range(4), 1),
+    "CreateTopics": (19, range(2, 8), 3),
+    "DeleteTopics": (20, range(1, 6), 1),
+    "DeleteRecords": (21, range(3), 0),
+    "InitProducerId": (22, range(5), 4),
+    "DescribeConfigs": (32, range(1, 5), 1),
+    "DeleteGroups": (42, range(3), 0),
+    "IncrementalAlterConfigs": (44, range(2), 0),
+    "OffsetDelete": (47, range(1), 0),
 }
 """For each request: its key, the usable versions, and the first version that has all the needed fields."""
+METADATA_OPTIONS = {
+    "allow_auto_topic_creation": False,
+    "include_cluster_authorized_operations": False,
+    "include_topic_authorized_operations": False,
+}
 
 
 class BrokerProbe:
     """A connection to one broker. Its methods raise `OSError` with the name of the request that failed."""
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: Address, *, timeout_ms: int = TIMEOUT_MS) -> None:
+        self._timeout_ms = timeout_ms
         self._channel = Channel(lambda: address, client_id="chaos-probe")
         self._versions: dict[int, range] = {}
 
@@ -44,13 +61,7 @@ class BrokerProbe:
         return next((each.max_version_level for each in response.finalized_features if each.name == name), 0)
 
     async def read_metadata(self) -> Any:
-        return await self.call(
-            "Metadata",
-            topics=None,
-            allow_auto_topic_creation=False,
-            include_cluster_authorized_operations=False,
-            include_topic_authorized_operations=False,
-        )
+        return await self.call("Metadata", topics=None, **METADATA_OPTIONS)
 
     async def call(self, name: str, /, **fields: Any) -> Any:
         """Send one of `REQUESTS`. Fields that the negotiated version lacks are left out."""
@@ -63,7 +74,9 @@ class BrokerProbe:
 
     async def _send(self, name: str, key: int, version: int, /, **fields: Any) -> Any:
         try:
-            return await self._channel.call(build_request(key, version, **fields), timeout_ms=TIMEOUT_MS)
+            return await self._channel.call(
+                build_request(key, version, **fields), timeout_ms=self._timeout_ms
+            )
         except OSError as error:
             raise ConnectionError(f"{name} v{version}: {str(error) or 'no response'}") from None
 

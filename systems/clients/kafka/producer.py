@@ -5,19 +5,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import weakref
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from aiokafka import errors as kafka
-from aiokafka.structs import TopicPartition as LibraryPartition
 
 from ....harness.api import client_clock
 from ....harness.api.capabilities import Consumer, DefiniteFailure, Indeterminate, Sent, TopicPartition
 from . import kip890
 from .consumer import AiokafkaConsumer
+from .fields import Headers, derive_fields, is_compressed
 from .outcomes import ClientBroken, classify_error_before_send, get_root_cause, translate_aiokafka_errors
 
 CLOSE_TIMEOUT_S = 2.0
+_GZIP = 1
 
 
 class AiokafkaProducer:
@@ -29,7 +30,11 @@ class AiokafkaProducer:
         delivery_timeout_ms: int,
         clock_offset_ms: int = 0,
         names: Mapping[int, str] = {},
+        has_fields: bool = False,
+        compresses: bool = False,
     ) -> None:
+        self._has_fields = has_fields
+        self._compresses = compresses
         self._library = library
         self._names = names
         self.node: str | None = None
@@ -71,14 +76,19 @@ class AiokafkaProducer:
         *,
         key: bytes | None = None,
         partition: int | None = None,
-        headers: Sequence[tuple[str, bytes]] = (),
+        headers: Headers = (),
     ) -> Sent:
         self.node = None
         await self._refresh_metadata_if_needed(topic, partition)
         try:
             # aiokafka's C extension reads the system clock directly, which would bypass this host's clock.
             stamp_ms = client_clock.time_ns() // 1_000_000 + self._clock_offset_ms
+            if self._has_fields:
+                key, headers = derive_fields(value, key, headers, stamp_ms)
             async with self._lines.setdefault((topic, partition), asyncio.Lock()):
+                if self._compresses:
+                    codec = _GZIP if is_compressed(value) else 0
+                    self._running_producer._message_accumulator._compression_type = codec
                 delivery = await self._running_producer.send(
                     topic, value, key=key, partition=partition, timestamp_ms=stamp_ms, headers=[*headers]
                 )
@@ -114,7 +124,7 @@ class AiokafkaProducer:
     async def send_offsets(self, offsets: Mapping[TopicPartition, int], consumer: Consumer) -> None:
         assert isinstance(consumer, AiokafkaConsumer)
         assert consumer.group is not None, "a consumer without a group has no offsets to commit"
-        wanted = {LibraryPartition(*p): offset for p, offset in sorted(offsets.items())}
+        wanted = consumer.build_commits(offsets)
         producer = self._get_usable_producer()
         consumer.record_sent_offsets()
         async with translate_aiokafka_errors():

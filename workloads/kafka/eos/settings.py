@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from ....harness.api.log_settings import FINAL_SENTINEL, PADDING, VARIED_FETCHES
+from ....harness.api.log_settings import (
+    BEYOND_END,
+    CONTRACT_SETTINGS,
+    FINAL_SENTINEL,
+    PADDING,
+    VARIED_FETCHES,
+)
 from ....harness.api.settings import Scope, Setting
 from ...witnesses import WITNESS_SHARE
 from ..operations.variations import declare_hold
@@ -89,4 +95,6 @@ SETTINGS: tuple[Setting, ...] = (
     PADDING,
     VARIED_FETCHES,
     FINAL_SENTINEL,
+    *CONTRACT_SETTINGS,
+    BEYOND_END,
 )

@@ -165,7 +165,13 @@ class Eos(ReadsLogBack):
             isolation,
             transactions=True,
         )
-        reader = Reader(log, isolation, high_watermark=True, sentinel=bool(config.get(FINAL_SENTINEL.name)))
+        reader = Reader(
+            log,
+            isolation,
+            high_watermark=True,
+            sentinel=bool(config.get(FINAL_SENTINEL.name)),
+            config=test.config,
+        )
         offsets = CommittedOffsets(log, GROUP, _get_input_partitions(config))
         handlers = {
             "send": sender.send,

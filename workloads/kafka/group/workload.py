@@ -30,7 +30,13 @@ from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
 from ....harness.api.history.history import History
 from ....harness.api.impact import Measure
-from ....harness.api.log_settings import FINAL_SENTINEL, PADDING, VARIED_FETCHES
+from ....harness.api.log_settings import (
+    BEYOND_END,
+    CONTRACT_SETTINGS,
+    FINAL_SENTINEL,
+    PADDING,
+    VARIED_FETCHES,
+)
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame, Result
 from ....harness.api.settings import Setting, Value
@@ -66,7 +72,14 @@ class Group(ReadsLogBack):
         "is any record lost or processed twice?"
     )
     requires = frozenset({"log", "groups"})
-    settings: tuple[Setting, ...] = (*SETTINGS, PADDING, VARIED_FETCHES, FINAL_SENTINEL)
+    settings: tuple[Setting, ...] = (
+        *SETTINGS,
+        PADDING,
+        VARIED_FETCHES,
+        FINAL_SENTINEL,
+        *CONTRACT_SETTINGS,
+        BEYOND_END,
+    )
     profiles: Mapping[str, Mapping[str, Value]] = PROFILES
     checkers = ("group", "log", "availability")
     default_rate = 60.0
@@ -163,6 +176,7 @@ class Group(ReadsLogBack):
             str(config.get("isolation.level", "read_committed")),
             high_watermark=False,
             sentinel=bool(config.get(FINAL_SENTINEL.name)),
+            config=test.config,
         )
         store = (
             EffectsTopic(log, list_partitions(EFFECTS, len(_list_partitions_of_events_topic(config))))

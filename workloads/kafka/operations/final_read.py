@@ -24,6 +24,7 @@ from typing import Any
 from ....harness.api.capabilities import Consumer, Log, Producer, Record, TopicPartition
 from ....harness.api.generators import Context, Wait
 from ....harness.api.grace_periods import GracePeriods
+from ....harness.api.log_settings import BEYOND_END
 from ....harness.api.workload import Completion, Invocation, ok
 from .records import (
     PROGRAMMING_ERRORS,
@@ -61,6 +62,7 @@ class Reader:
         show: Callable[[Record], list[Any]] = format_record_for_history,
         times: bool = False,
         sentinel: bool = False,
+        config: Mapping[str, Any] = {},
     ) -> None:
         """Create a reader. `show` is the function that formats a record for the history. If `times` is
         true, each record's timestamp is also stored, in milliseconds. `sentinel` permits sentinels.
@@ -69,6 +71,7 @@ class Reader:
         # own client.
         self._log: Log = getattr(log, "reference", log)
         self._show = show
+        self._reads_beyond = bool(config.get(BEYOND_END.name))
         self._times = times
         self._isolation = isolation
         self._wants_high_watermark = high_watermark
@@ -108,8 +111,13 @@ class Reader:
         def is_at_end() -> bool:
             return position >= end and (has_open_transaction or partition not in self._awaited)
 
-        while not is_at_end() and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS and clock() < deadline_s:
-            polled = await consumer.poll(timeout_ms=500, max_records=CHUNK_RECORDS)
+        # The end offset may be too low. The consumer has been fetching beyond it since the previous chunk.
+        looks_beyond = self._reads_beyond and is_at_end()
+        while looks_beyond or (
+            not is_at_end() and len(records) < CHUNK_RECORDS and idle < IDLE_POLLS and clock() < deadline_s
+        ):
+            polled = await consumer.poll(timeout_ms=0 if looks_beyond else 500, max_records=CHUNK_RECORDS)
+            looks_beyond = False
             if any(record.value == SENTINEL for record in polled):
                 self._awaited.discard(partition)
             polled = [record for record in polled if record.value != SENTINEL]

@@ -20,6 +20,7 @@ from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure, Log, Producer, Sent
 from ....harness.api.generators import Context, Stateless
+from ....harness.api.log_settings import RECORD_FIELDS
 from ....harness.api.workload import Completion, Invocation, fail, info, ok
 from .records import PROGRAMMING_ERRORS, describe_error, parse_topic_partition_name
 
@@ -34,6 +35,11 @@ def get_requests_in_flight(config: Mapping[str, Any]) -> int:
 def get_request_spacing_ms(config: Mapping[str, Any]) -> float:
     """Return the pause after which a producer puts the next record into another request."""
     return float(config.get("linger.ms", 0)) + SPACING_MS
+
+
+def sends_keys(config: Mapping[str, Any]) -> bool:
+    """Return True if a workload's keys go into its records. Compaction would then look like a loss."""
+    return bool(config.get(RECORD_FIELDS.name)) and "compact" not in config.get("log.cleanup.policy", "")
 
 
 class Sends(Stateless):
@@ -62,9 +68,11 @@ class Sender:
     """A client that executes `send` operations with one producer, which it starts on first use.
 
     It hands the records of a batch to the producer `spacing_ms` apart, without waiting for acknowledgements.
+    If `keyed` is true, a single record is sent with the `record_key` of its operation.
     """
 
-    def __init__(self, log: Log, spacing_ms: float = 0) -> None:
+    def __init__(self, log: Log, spacing_ms: float = 0, *, keyed: bool = False) -> None:
+        self._keyed = keyed
         self._spacing_s = spacing_ms / 1000
         self._log = log
         self._producer: Producer | None = None
@@ -101,7 +109,8 @@ class Sender:
     async def _send_records(self, producer: Producer, op: Invocation) -> Completion:
         topic, index = parse_topic_partition_name(op.key)
         if not isinstance(op.value, list):
-            sent = await producer.send(topic, op.value.encode(), partition=index)
+            keys = {"key": op.extra["record_key"].encode()} if self._keyed else {}
+            sent = await producer.send(topic, op.value.encode(), partition=index, **keys)
             return ok(op.value, offset=sent.offset)
         turn = asyncio.Lock()  # Unlike timers, a lock keeps the order of its waiters.
 

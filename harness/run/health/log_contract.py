@@ -1,0 +1,54 @@
+"""Has a log's client check the requests that no workload sends, and records what it finds."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+
+from ...api.capabilities import SCRATCH_PREFIX, ContractChecks, TopicPartition
+from ...api.failures import IMPOSSIBLE_REPLY, Failure
+from ...api.node import NodeEvent
+from ...api.workload import Test
+from ..recording import EXITED, Recording
+
+
+class LogContract:
+    """The checks of one run. What they make the nodes do must not count as coverage of the workload."""
+
+    def __init__(self) -> None:
+        self._has_begun = False
+        self.steps: Counter[str] = Counter()
+        """The protocol steps that the nodes passed during the checks."""
+
+    def has_caused(self, event: NodeEvent) -> bool:
+        return self._has_begun and event.kind != EXITED and SCRATCH_PREFIX in str(event.fields)
+
+    async def check(self, test: Test, capabilities: Collection[str], recording: Recording) -> None:
+        cluster, host = test.cluster, test.topology.clients[0]
+        log = test.system.client("log", cluster, host, test.config)
+        if not isinstance(log, ContractChecks):
+            return
+        names = (name.rpartition("/") for name in test.topology.subjects.get("leader", ()))
+        partitions = [TopicPartition(topic, int(index)) for topic, _, index in names]
+        self._has_begun = True
+        before = Counter(cluster.steps)
+        findings = await cluster.client_host(host).spawn(log.check_contract(capabilities, partitions))
+        self.steps = Counter(cluster.steps) - before
+        untested: dict[str, list[str]] = {}
+        for finding in findings:
+            if not finding.is_violation:
+                untested.setdefault(finding.detail, []).append(finding.check)
+                continue
+            recording.failures.append(
+                Failure(
+                    kind=IMPOSSIBLE_REPLY,
+                    node="",
+                    time=cluster.now_ns(),
+                    summary=f"the contract check `{finding.check}` failed while no fault was active",
+                    error=finding.detail,
+                    cause=finding.check,
+                    ops=(),
+                    may_be_symptom=True,
+                )
+            )
+        recording.remarks += [f"untested: {', '.join(checks)}: {why}" for why, checks in untested.items()]
