@@ -5,7 +5,8 @@
 
 A read during the run may be stale, so it only has to lie between the sum of all decrements and the sum of all
 increments invoked before it ended. A `final-read`, taken after the cluster has healed and quiesced, must
-include every update acknowledged before it and no update that had not been invoked.
+include every update acknowledged before it and no update that had not been invoked. If all bounds hold, it
+must also be a sum that the updates can produce (see `counter_totals`).
 
 The strict rule applies to every read if `counter.linearizable` is set, or if an imported history has no final
 reads (as in Jepsen's counter checker). In that case, updates that return the counter's value are checked too.
@@ -40,6 +41,7 @@ from .counter_results import (
     infer_update_results,
     parse_numeric_result,
 )
+from .counter_totals import is_unreachable, report_unreachable
 from .sums import Exact, measure_tolerance, parse_exact, to_plain
 from .tables.checker import TableChecker, has_operation
 from .tables.counters import build_counter_table
@@ -78,7 +80,9 @@ class CounterChecker(TableChecker):
         "get": "read",
         "final-read": "final-read",
     }
-    anomalies: Mapping[str, str] = get_anomaly_descriptions("counter-under", "counter-over")
+    anomalies: Mapping[str, str] = get_anomaly_descriptions(
+        "counter-under", "counter-over", "counter-unreachable"
+    )
 
     def check_operations(self, history: History, context: CheckContext) -> Result:
         every = [o for o in history.operations if o.f in (*ADDS, *TAKES, "read", "final-read")]
@@ -119,6 +123,11 @@ class CounterChecker(TableChecker):
                 )
             ),
         )
+        found = found or [
+            each
+            for own in group_operations_by_key(every).values()
+            for each in _find_unreachable_totals(own, initial)
+        ]
         reads = select_successful_operations(every, "read", "final-read")
         finals = select_successful_operations(every, "final-read")
         late = find_writes_not_followed_by_read(changed, reads if strict else finals)
@@ -151,6 +160,11 @@ class CounterChecker(TableChecker):
                 look.invoke.key, look, value, least, most, exact=strict or look.f == "final-read"
             )
             for look, (_, value, least, most) in zip(looks, wrong, strict=True)
+        ]
+        found = found or [
+            report_unreachable(history.load_operations(np.array([row]))[0], value, acknowledged, unknown)
+            for row, value, acknowledged, unknown in counters.iter_totals(int(initial))
+            if is_unreachable(value - acknowledged, unknown)
         ]
         ok = table.outcome == OK
         reads = counters.is_read & ok
@@ -264,6 +278,21 @@ def _find_out_of_bounds_reads(
             continue
         found.append(_make_out_of_bounds_violation(key, look, value, least, most, exact=exact))
     return found
+
+
+def _find_unreachable_totals(operations: list[Operation], initial: float) -> Iterator[Violation]:
+    """Check the final reads of one counter that follow all of its updates."""
+    updates = select_operations_not_failed(operations, *ADDS, *TAKES)
+    if not (unknown := [_get_exact_amount(o) for o in updates if o.outcome != "ok"]):
+        return
+    acknowledged = (parse_exact(initial) or 0) + sum(
+        _get_exact_amount(o) for o in updates if o.outcome == "ok"
+    )
+    last = max((o.completion if o.completion and o.outcome == "ok" else o.invoke).index for o in updates)
+    for read in select_successful_operations(operations, "final-read"):
+        value = _parse_exact_value(read, read.value or 0)
+        if read.invoke.index > last and is_unreachable(value - acknowledged, unknown):
+            yield report_unreachable(read, value, acknowledged, unknown)
 
 
 def _make_out_of_bounds_violation(

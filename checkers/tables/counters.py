@@ -95,6 +95,29 @@ class CounterTable:
         wrong = (value < least) | (value > most)
         return zip(*(column[wrong].tolist() for column in (rows, value, least, most)), strict=True)
 
+    def iter_totals(self, initial: int) -> Iterator[tuple[int, int, int, list[int]]]:
+        """Yield (row, value, acknowledged total, amounts of unknown outcome) for each final read that follows
+        all updates of its counter.
+        """
+        table = self.table
+        ok = table.outcome == OK
+        if not (finals := table.mask_operations("final-read") & ok).any():
+            return
+        begun = self.is_update & (table.outcome != FAIL)
+        last = find_maximum_per_group(
+            len(table.keys), table.key[begun], np.where(ok, table.end, table.start)[begun]
+        )
+        totals = np.full(len(table.keys), initial)
+        np.add.at(totals, table.key[begun & ok], self.amount[begun & ok])
+        unknown: dict[int, list[int]] = {}
+        for key, amount in zip(
+            table.key[begun & ~ok].tolist(), self.amount[begun & ~ok].tolist(), strict=True
+        ):
+            unknown.setdefault(key, []).append(amount)
+        for row in np.flatnonzero(finals & (table.start > last[table.key])).tolist():
+            key, value = int(table.key[row]), int(table.answered[row])
+            yield row, 0 if value == NULL else value, int(totals[key]), unknown.get(key, [])
+
     def find_unread_updates(self, reads: Flags) -> Ints:
         """Return the table rows of the successful counter updates after which none of the given `reads`
         read the same key.

@@ -12,16 +12,29 @@ from typing import Any
 from ...harness.api.capabilities import Counters, DefiniteFailure, KeyValue
 from ...harness.api.client_reports import report_if_bug
 from ...harness.api.errors import UserError
-from ...harness.api.generators import Context, Generator, Rate, Repeat
+from ...harness.api.generators import Context, Generator, Rate
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
-from ...harness.api.settings import Setting
+from ...harness.api.settings import Scope, Setting
 from ...harness.api.topology import Topology
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, ok
 from ..keys import ReadAll
 from ..store_client import StoreClient
 
 RETRIES = 5
+MAX_UNKNOWN = Scope("workload")(
+    "counter.max.unknown",
+    3,
+    "Number of increments with an unknown outcome after which a counter is retired. 0 means never",
+    minimum=0,
+)
+MAX_AMOUNT = Scope("workload")(
+    "counter.max.amount",
+    640,
+    "The largest increment. The more the amounts differ, the less often an unknown one hides a lost one",
+    minimum=1,
+    maximum=10_000,
+)
 
 
 class Counter(Workload):
@@ -45,12 +58,16 @@ class Counter(Workload):
             doc="Retry an increment that got no response, which may apply it twice",
         ),
         Setting(name="counter.keys", default=3, minimum=1, scope="workload", doc="Number of counters"),
+        MAX_UNKNOWN,
+        MAX_AMOUNT,
     )
     checkers = ("counter", "availability")
     default_rate = 60.0
     default_concurrency = 8
     repeatable_final_reads = True
     independent_clients = True
+
+    _updates: _Updates | None = None
 
     def get_required_capabilities(self, config: Mapping[str, Any]) -> frozenset[str]:
         return self.requires | ({"key-value"} if config["counter.style"] == "rmw" else frozenset())
@@ -63,7 +80,7 @@ class Counter(Workload):
             )
 
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
-        wrong = ("counter-under", "counter-over")
+        wrong = ("counter-under", "counter-over", "counter-unreachable")
         if config["counter.style"] == "rmw":
             yield Cost("counter.style", "rmw", "native", wrong, Blame.WORKLOAD)
         if config["counter.retry"]:
@@ -97,18 +114,52 @@ class Counter(Workload):
         )
 
     def generator(self, test: Test) -> Generator:
-        names = _get_counter_names(test.config)
-
-        def make_random_read_or_increment(context: Context) -> Invocation:
-            key = context.random.choice(names)
-            if context.random.random() < 0.4:
-                return Invocation(f="read", key=key)
-            return Invocation(f="add", key=key, value=context.random.randint(1, 5))
-
-        return Rate(Repeat(make_random_read_or_increment), test.rate)
+        self._updates = _Updates(test)
+        return Rate(self._updates, test.rate)
 
     def final_generator(self, test: Test) -> Generator:
-        return ReadAll("final-read", _get_counter_names(test.config))
+        return ReadAll("final-read", self._updates.used if self._updates else _get_counter_names(test.config))
+
+
+class _Updates:
+    """A generator of reads and increments that retires a counter before unknown outcomes can hide a loss."""
+
+    def __init__(self, test: Test) -> None:
+        self._live = _get_counter_names(test.config)
+        self.used = list(self._live)
+        self._aimed_at = test.fault_subjects
+        self._limit = int(test.config.get(MAX_UNKNOWN.name, 0))
+        self._max_amount = int(test.config.get(MAX_AMOUNT.name, MAX_AMOUNT.default))
+        self._unknown = dict.fromkeys(self._live, 0)
+        """The number of increments with an unknown outcome, for each counter that has no successor."""
+        self._acknowledged: set[str] = set()
+
+    def next(self, context: Context) -> Invocation:
+        key = context.random.choice(self._live)
+        if context.random.random() < 0.4:
+            return Invocation(f="read", key=key)
+        return Invocation(f="add", key=key, value=context.random.randint(1, self._max_amount))
+
+    def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
+        key = invocation.key
+        if invocation.f != "add" or key not in self._unknown:
+            return
+        if completion.type == "ok":
+            self._acknowledged.add(key)
+        self._unknown[key] += completion.type == "info"
+        # A counter with nothing to lose stays, or an outage would create counters without end.
+        if 0 < self._limit <= self._unknown[key] and key in self._acknowledged:
+            self._retire(key)
+
+    def _retire(self, key: str) -> None:
+        successor = f"c{len(self.used)}"
+        self.used.append(successor)
+        del self._unknown[key]
+        self._unknown[successor] = 0
+        if key in self._aimed_at:  # Later faults at its replicas must still meet traffic.
+            self._live.append(successor)
+        else:
+            self._live[self._live.index(key)] = successor
 
 
 def _native_counter_client(store: Counters, retries: int) -> StoreClient:
