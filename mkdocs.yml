@@ -80,6 +80,7 @@ nav:
   - Evidence:
       - Bugs found: reference/bugs-found.md
       - Bug reports: reference/bug-reports.md
+      - What the Kafka workloads check: reference/kafka-contract.md
       - Differences from Apache Kafka: reference/kafka-differences.md
       - Kafka clients compared: reference/kafka-clients.md
       - Measurements: benchmarks/RESULTS.md

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -49,6 +49,8 @@ class Partition:
     def __init__(self, session: Session, name: TopicPartition) -> None:
         self.session = session
         self.name = name
+        self.has_append_times = False
+        """True once a batch was read whose timestamps the broker has declared as its own."""
 
     async def find_leader(self) -> None:
         response = await self.session.call(
@@ -85,6 +87,9 @@ class Partition:
                 raise Untested(f"Fetch returned {for_code(code).message}")
             for batch in iter(MemoryRecords(data).next_batch, None):
                 position = max(position, batch.next_offset)
+                if not batch.validate_crc():
+                    raise Untested(f"a batch of {self.name} has a wrong checksum")
+                self.has_append_times |= bool(batch.timestamp_type)
                 for each in batch:
                     if each.offset >= start:
                         records[each.offset] = Record(each.timestamp, each.key, each.value, (*each.headers,))
@@ -107,6 +112,7 @@ class Scratch(Partition):
     ) -> None:
         super().__init__(session, TopicPartition(topic, 0))
         self.log = log
+        self._keeps_times = config.get("message.timestamp.type") == "CreateTime"
         self.expected: list[Record] = []
         configs = [{"name": name, "value": value} for name, value in config.items()]
         shape = {"num_partitions": 1, "replication_factor": replicas, "assignments": ()}
@@ -157,8 +163,13 @@ class Scratch(Partition):
         """Require exactly the expected records, and return them by offset."""
         # Whatever the server has wrongly appended becomes visible together with a later record.
         await self.append(self.make_records(1))
+
+        def mask(records: Iterable[Record]) -> list[Record]:
+            ignores_times = self.has_append_times and not self._keeps_times
+            return [each._replace(timestamp=-1) if ignores_times else each for each in records]
+
         found: dict[int, Record] = await self.session.repeat(
-            self.read, lambda records: [*records.values()] == self.expected
+            self.read, lambda records: mask(records.values()) == mask(self.expected)
         )
-        require_equal(f"after {after}, reading the partition", [*found.values()], self.expected)
+        require_equal(f"after {after}, reading the partition", mask(found.values()), mask(self.expected))
         return found

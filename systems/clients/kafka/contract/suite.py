@@ -110,9 +110,17 @@ class Suite:
         return None
 
     async def _create_topic(self) -> Scratch:
+        try:
+            return await self._create_with(TOPIC_CONFIG)
+        except Untested:
+            # A server need not know these settings.
+            self._discard_topic()
+            return await self._create_with({})
+
+    async def _create_with(self, config: Mapping[str, str]) -> Scratch:
         name = f"{SCRATCH_PREFIX}-{next(self._numbers)}"
         replicas = int(self._config.get("replication.factor", min(3, len(self._brokers))))
-        self._topic = Scratch(Session(self._brokers, self._delay_s), self._log, name, replicas, TOPIC_CONFIG)
+        self._topic = Scratch(Session(self._brokers, self._delay_s), self._log, name, replicas, config)
         await self._topic.create()
         await self._topic.verify("a write")
         return self._topic
