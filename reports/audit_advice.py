@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator, Sequence
+from math import inf
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from ..harness.api.advice import Advice, Step
+from ..harness.api.impact import Impact
 from ..harness.audit.experiments.assessment import RiskResult
 from ..harness.audit.experiments.fixes import Fix, format_settings_change
 from ..harness.audit.experiments.side_effects import SideEffect
 from ..harness.audit.run import AuditResult
 from .advice import LABEL_WIDTH, format_advice
+from .impact import describe_change
 
 MAX_NAMED_TOPICS = 3
 MAX_INLINE_LENGTH = 160
@@ -64,14 +67,41 @@ def describe_fix(fix: Fix) -> str:
 
 def build_fix_block(fix: Fix) -> Block:
     """Return the steps of a fix, with the cost that the runs have measured on the last change."""
-    advice = fix.advice or _read_earlier_fix(fix)
-    cost = fix.cost
-    if cost.unavailable and advice.steps:
-        *others, last = advice.steps
-        stops = f"with the whole fix, writes now stop during {', '.join(cost.unavailable)}"
-        last = replace(last, cost="; ".join(filter(None, (last.cost, stops))))
-        advice = replace(advice, steps=(*others, last))
+    advice = _add_cost(fix.advice or _read_earlier_fix(fix), fix)
+    if fix.alternative and advice.alternative:
+        advice = replace(advice, alternative=_add_cost(advice.alternative, fix.alternative))
     return Block(describe_fix(fix), advice, fix.prevents)
+
+
+def _add_cost(advice: Advice, fix: Fix) -> Advice:
+    if not (advice.steps and (cost := describe_cost(fix))):
+        return advice
+    *others, last = advice.steps
+    last = replace(last, cost="; ".join(filter(None, (last.cost, f"with the whole fix, {cost}"))))
+    return replace(advice, steps=(*others, last))
+
+
+def describe_cost(fix: Fix) -> str:
+    """Return the failures that now stop writes, and the measures of the other whose outage grows most."""
+    cost, parts = fix.cost, []
+    if cost.unavailable:
+        parts.append(f"writes now stop during {', '.join(cost.unavailable)}")
+    if fix.stops and not fix.alternative:
+        parts.append("no alternative that chaos tried avoids that")
+
+    def rank(name: str) -> tuple[bool, bool, float]:
+        before, after = cost.impacts[name]
+        growth = after.writes.longest_s - before.writes.longest_s if before.writes and after.writes else -inf
+        return name in fix.prevents, name not in cost.unavailable, growth
+
+    if name := max(cost.impacts, key=rank, default=""):
+        parts.append(describe_impacts(name, *cost.impacts[name]))
+    return "; ".join(filter(None, parts))
+
+
+def describe_impacts(failure: str, before: Impact, after: Impact) -> str:
+    change = describe_change(before, after)
+    return change and f"under {failure}{', in simulation' * after.simulated}: {change}"
 
 
 def _read_earlier_fix(fix: Fix) -> Advice:

@@ -38,7 +38,8 @@ def describe_goals(result: AuditResult) -> str:
         add(structural[0].advice, {})
     for fix in result.fixes:
         if fix.required:
-            add(fix.advice or Advice(), fix.change, fix.topics)
+            stops = f" (this stops writes during {fix.stops[0]})" if fix.stops else ""
+            add(fix.advice or Advice(), fix.change, fix.topics, stops)
     for cause in () if structural else result.causes:
         if cause.advice and not cause.verified:
             add(cause.advice, cause.change, cause.topics, " (not verified)")

@@ -28,6 +28,8 @@ from .audit_advice import (
     Block,
     build_fix_block,
     build_risk_block,
+    describe_cost,
+    describe_impacts,
     describe_inline,
     list_loss_blocks,
     name_fix,
@@ -49,6 +51,7 @@ from .audit_verdict import (
 )
 from .audit_verdict import describe_unresolved as describe_unresolved
 from .html import REPORT
+from .impact import describe_time_scale
 from .terminal import COLOURS, RESET
 
 HEADINGS = {
@@ -198,10 +201,7 @@ def _list_findings(result: AuditResult) -> tuple[list[_Finding], list[_Finding]]
         # If nothing else is wrong, the flaws matter more than the list of safe topics.
         *(flaws if result.verdict is Verdict.VALID else ()),
         *(_Finding(_wrap_text(describe_topics(group, MAX_NAMED_TOPICS))) for group in groups),
-        *(
-            _Finding(_format_block(build_fix_block(fix)), _wrap_text(f"{name_fix(fix)}: {STEPS_ELSEWHERE}"))
-            for fix in required
-        ),
+        *(_Finding(_format_block(build_fix_block(fix)), _summarize_fix(fix)) for fix in required),
     ]
     rest = [
         *(_Finding(_format_patch(patch)) for fix in required for patch in fix.patches if patch.diff),
@@ -210,6 +210,11 @@ def _list_findings(result: AuditResult) -> tuple[list[_Finding], list[_Finding]]
         *(() if result.verdict is Verdict.VALID else flaws),
     ]
     return first, rest
+
+
+def _summarize_fix(fix: Fix) -> list[str]:
+    cost = describe_cost(fix)
+    return _wrap_text(f"{name_fix(fix)}: {STEPS_ELSEWHERE}" + (cost and f" Cost: {cost}."))
 
 
 def _summarize_risk(risk: RiskResult, headline: str) -> str:
@@ -370,6 +375,7 @@ def format_audit_result_for_terminal(
     )
     lines += _describe_limits(result)
     lines += ["", describe_runs(result), *_format_table(result), *_wrap_text(LEGEND)]
+    lines += _wrap_text(describe_time_scale(row.impact for row in result.rows[:1] if row.impact))
     if any(row.failure not in result.tolerated for row in result.rows):
         lines += _wrap_text(
             "A loss in this scenario does not fail the audit unless you name it in --tolerate.", "* "
@@ -476,7 +482,10 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
         if limit.probes
     ]
     cost = fix.cost
-    if cost.measured and not cost.unavailable:
+    changes = (describe_impacts(name, *pair) for name, pair in cost.impacts.items() if name in cost.measured)
+    facts += [f"Cost {change}." for change in changes if change]
+    # Audits before 0.12 stored no measures.
+    if cost.measured and not (cost.unavailable or cost.impacts):
         facts.append(f"Cost in availability: none (measured for {', '.join(cost.measured)}).")
     if cost.available:
         facts.append(f"Writes now continue during {', '.join(cost.available)}.")
@@ -485,7 +494,7 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
         if part != fix.change:
             by_part.setdefault(format_settings_change(part), []).append(name)
     facts += [f"For {', '.join(names)} alone, {part} is enough." for part, names in by_part.items()]
-    if fix.cost.latency_ms is not None:
+    if fix.cost.latency_ms is not None and not cost.impacts:
         simulated = " in simulation" if is_simulated(result.backend) else ""
         facts.append(
             f"Median write latency{simulated}: {fix.cost.latency_ms[0]:g} ms before, "

@@ -106,7 +106,8 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
 
     def iter_run_directories(self) -> Iterator[str]:
         """Yield the directories of the runs that the audit's result links to."""
-        rows = [*self.rows, *(row for fix in self.fixes for row in fix.rows)]
+        fixes = [*self.fixes, *(fix.alternative for fix in self.fixes if fix.alternative)]
+        rows = [*self.rows, *(row for fix in fixes for row in fix.rows)]
         cells = [cell for row in rows for cell in row.cells.values()]
         limits = [*self.limits, *(limit for fix in self.fixes for limit in fix.limits)]
         runs = [*(cell.run for cell in cells), *(probe.run for limit in limits for probe in limit.probes)]
@@ -293,26 +294,21 @@ class Audit:
     def _find_fixes(self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int) -> list[Fix]:
         # A risk that no setting removes has advice of its own, and must not hide the fix for another loss.
         subject = subject.without_risks(keep_fixable=True)
+        names = [row.failure for row in assessment.rows]
+        rows = run_scenarios(runner, select_failures(subject.list_failures({}), names), seeds)
+        search = FixSearch(subject, runner, rows, seeds, dict(subject.companions))
+        base = subject.list_prerequisites(
+            [risk.name for risk in assessment.risks if risk.state in ("found", "inconclusive", "not-tested")]
+        )
         # A fix for a configuration that was only guessed would mislead. An unmet limit was not guessed.
-        fixes = [] if assessment.unresolved else self._search_fixes(subject, assessment, runner, seeds)
+        fixes = [] if assessment.unresolved else search.find_fixes(self._tolerated, base)
         if assessment.unmet:
             accepted = self._request.files.accepted
             # The product can reject the value that is needed, and the limit then has no fix.
             with suppress(UserError):
                 fixes = add_limit_fix(fixes, subject, runner, assessment.unmet, self._needs, accepted)
+        fixes = [search.add_alternative(fix, self._tolerated) for fix in fixes]
         return [msgspec.structs.replace(fix, topics=subject.topics) for fix in fixes]
-
-    def _search_fixes(
-        self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int
-    ) -> list[Fix]:
-        names = [row.failure for row in assessment.rows]
-        rows = run_scenarios(runner, select_failures(subject.list_failures({}), names), seeds)
-        base = subject.list_prerequisites(
-            [risk.name for risk in assessment.risks if risk.state in ("found", "inconclusive", "not-tested")]
-        )
-        return FixSearch(subject, runner, rows, seeds, dict(subject.companions)).find_fixes(
-            self._tolerated, base
-        )
 
 
 def _is_same(fix: Fix, other: Fix) -> bool:

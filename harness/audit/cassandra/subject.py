@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ...api.advice import Advice
 from ...api.errors import UserError, make_unknown_name_error
-from ..experiments.failures import Harm, ScenarioGroup
+from ..experiments.failures import SPARING_REPLICAS, Harm, ScenarioGroup
 from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest
 from ..experiments.observation import Observation
@@ -196,6 +196,10 @@ class CassandraSubject(Subject):
             ("commitlog_sync", "batch", server.commitlog_sync == "periodic"),
         )
         return {key: value for key, value, applies in candidates if applies}
+
+    def list_alternatives(self, change: Change) -> list[Change]:
+        current = self._apply(change)[1].replicas[0]
+        return [{REPLICATION: str(each)} for each in SPARING_REPLICAS if each > current]
 
     def list_weak_settings(self, failures: Collection[str]) -> dict[str, str] | None:
         names = [name for name in self.list_edits() if self._can_matter(name, failures)]

@@ -24,6 +24,8 @@ FAILED_WRITE = "failed-write"
 SINGLE_NODE = "single-node"
 ALL = "all"
 MAX_REPLICAS = 9
+SPARING_REPLICAS = (3, 5)
+"""The numbers of replicas whose majority can spare one node, and two."""
 PARTITION = "orders/0"
 """The partition that the scenarios of a log write to, and whose replicas `Scenario.in_sync` counts."""
 

@@ -8,12 +8,13 @@ measures its cost in availability. An optional failure first gets its known fix,
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import combinations
+from itertools import combinations, islice
 
 import msgspec
 
 from ...api.advice import Advice
 from ...api.errors import UserError
+from ...api.impact import Impact
 from ...api.registry import is_simulated
 from ..advice_table import mark_simulated
 from ..model import Need, Patch, list_patches
@@ -40,6 +41,8 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
     """The median duration of a write without faults, before and after the change."""
     measured: tuple[str, ...] = ()
     """The failures whose availability was measured both before and after the change."""
+    impacts: dict[str, tuple[Impact, Impact]] = {}
+    """The measures of each failure, before and after the change."""
 
 
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,6 +71,10 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     """The limits in `prevents`, with the change applied."""
     advice: Advice | None = None
     """The steps that apply the change. Set it with `add_advice`."""
+    stops: tuple[str, ...] = ()
+    """The failures that must be tolerated, and that stop writes only after the change."""
+    alternative: Fix | None = None
+    """A verified fix with which writes continue during `stops`, if the search found one."""
 
 
 def add_advice(fix: Fix, advice: Advice, diffs: Sequence[Patch]) -> Fix:
@@ -140,6 +147,39 @@ class FixSearch:
             parts = {name: self._edits_for_failure(fixes[0].change, name) for name in fixes[0].prevents}
             fixes[0] = msgspec.structs.replace(fixes[0], parts=parts)
         return fixes
+
+    def add_alternative(self, fix: Fix, tolerated: Collection[str]) -> Fix:
+        """Return the fix with an alternative, if it stops writes during a failure that must be tolerated."""
+        stops = tuple(name for name in fix.cost.unavailable if name in tolerated)
+        if not (fix.required and fix.advice and stops):
+            return fix
+        guarded = [row.failure for row in fix.rows if row.failure in tolerated and not row.loses_data]
+        candidates = (fix.change | each for each in self._subject.list_alternatives(fix.change))
+        other = next(filter(None, (self._try_alternative(each, guarded, stops) for each in candidates)), None)
+        advice = None
+        if other and other.advice:
+            goal = other.advice.goal or f"set {format_settings_change(other.change)}"
+            advice = msgspec.structs.replace(other.advice, goal=f"{goal}, so that writes continue")
+        advice = msgspec.structs.replace(fix.advice, alternative=advice)
+        return msgspec.structs.replace(fix, stops=stops, alternative=other, advice=advice)
+
+    def _try_alternative(self, base: Change, guarded: Sequence[str], stops: Sequence[str]) -> Fix | None:
+        """Return the smallest fix that includes `base`, unless it stops writes too."""
+        self._runner.step = f"verifying the alternative {format_settings_change(base)}"
+        probed = [failure for failure in self._failures_for_change(base) if failure.name == stops[-1]]
+        if not probed or not _keeps_writing(run_scenarios(self._runner, probed, 1)[0]):
+            return None
+        # More replicas can need further changes, as when reads at ONE no longer overlap the writes.
+        for change in islice(self._iter_candidate_fixes(base, self._edits | base, guarded[::-1]), 1):
+            failures = [each for each in self._subject.list_failures(change) if each.name in guarded]
+            rows = run_scenarios(self._runner, failures, self._seeds)
+            if all(
+                row.conclusively_shows_no_data_loss
+                and (_keeps_writing(row) or not _keeps_writing(self._rows[row.failure]))
+                for row in rows
+            ):
+                return self._build_fix_from_settings_change(change, rows, guarded, required=True)
+        return None
 
     def _try_known_fix(self, name: str, base: Change) -> Fix | None:
         """Return the subject's known fix for an optional failure, if it passes the runs of that failure."""
@@ -345,6 +385,10 @@ def _advise(fix: Fix, subject: Subject) -> Fix:
     return add_advice(fix, subject.advise(fix.change), diffs)
 
 
+def _keeps_writing(row: Row) -> bool:
+    return row.get_cell("unavailable").state == "not-found"
+
+
 def _list_harshest(failure: ScenarioGroup) -> list[Scenario]:
     """Return the last scenario that depends on the settings of the topic and its clients, if there is one."""
     return [scenario for scenario in failure.scenarios if not scenario.risk or scenario.in_sync][-1:]
@@ -379,6 +423,11 @@ def compute_availability_lost_by_fix(before: Sequence[Row], after: Sequence[Row]
         available=tuple(name for name, old, new in states if (old, new) == ("found", "not-found")),
         latency_ms=latencies[0] if latencies else None,
         measured=tuple(name for name, *both in states if set(both) <= {"found", "not-found"}),
+        impacts={
+            old.failure: (old.impact, new.impact)
+            for old, new in zip(before, after, strict=True)
+            if old.impact and new.impact
+        },
     )
 
 

@@ -13,7 +13,7 @@ import msgspec
 from ...api.results import Verdict
 from ..advice_table import collect_change
 from .failures import ScenarioGroup
-from .fixes import Cost, Fix, add_advice
+from .fixes import Fix, add_advice, compute_availability_lost_by_fix
 from .flaws import Flaw, FlawTest
 from .runner import Runner, Trial
 from .side_effects import SideEffect
@@ -56,7 +56,7 @@ def check_flaws(
             found.rows.append(row)
             state = _get_state(flaw, row)
             if verify and changed and state == "found" and flaw.harms:
-                found.fixes.extend(_verify(runner, flaw, changed, used, required=flaw.name in tolerated))
+                found.fixes.extend(_verify(runner, flaw, row, changed, used, required=flaw.name in tolerated))
         fields = msgspec.structs.asdict(flaw)
         found.flaws.append(FlawResult(**fields, state=state, decides=flaw.name in tolerated))
     return found
@@ -105,7 +105,9 @@ def _get_state(flaw: Flaw, row: Row) -> State:
     return "not-found" if row.conclusively_shows_no_data_loss else "inconclusive"
 
 
-def _verify(runner: Runner, flaw: Flaw, changed: ScenarioGroup, seeds: int, *, required: bool) -> list[Fix]:
+def _verify(
+    runner: Runner, flaw: Flaw, before: Row, changed: ScenarioGroup, seeds: int, *, required: bool
+) -> list[Fix]:
     runner.step = f"verifying the remedy for {flaw.name}"
     row = _run(runner, changed, seeds)
     if flaw.advice is None or _get_state(flaw, row) != "not-found":
@@ -119,6 +121,6 @@ def _verify(runner: Runner, flaw: Flaw, changed: ScenarioGroup, seeds: int, *, r
         patches=(),
         requirements=(),
         rows=(row,),
-        cost=Cost(unavailable=(), available=(), latency_ms=None),
+        cost=compute_availability_lost_by_fix([before], [row]),
     )
     return [add_advice(fix, flaw.advice, ())]

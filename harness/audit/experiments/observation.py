@@ -4,23 +4,27 @@ scenario.
 
 from __future__ import annotations
 
-from itertools import pairwise
+from functools import partial
 from pathlib import Path
-from statistics import median
 
 import msgspec
+from msgspec.structs import replace
 
 from ...api.history.history import History
 from ...api.history.ops import Operation
+from ...api.impact import END_TO_END, Impact, Outage
 from ...api.results import Verdict
 from ...api.spec import Spec
+from ...impact.service import measure_service
+from ...impact.spans import SECOND, to_seconds
+from ...impact.traffic import KINDS, WRITE
 from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan
 from ...run.stored import store
 from .failures import FAILED_WRITE, LOSSES, PARTITION, Harm, Scenario
 
-WRITES = frozenset({"send", "add", "write", "put", "delete", "txn"})
+WRITES = frozenset(name for name, kind in KINDS.items() if kind == WRITE)
 PROBED_FRACTION = 0.4
 """Writes count as unavailable if none is acknowledged in this last part of an outage.
 
@@ -45,9 +49,9 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     unavailable: bool | None = None
     """Whether writes still failed at the end of the outage. None if the run did not measure it."""
     pause_ms: float | None = None
-    """The longest time without an acknowledged write during the outage."""
+    """The longest outage of writes from the failure on."""
     latency_ms: float | None = None
-    """The median duration of a write before the first fault."""
+    """The median duration of a write outside faults."""
     elected_uncleanly: bool = False
     anomalies: frozenset[str] = frozenset()
     """The names of all anomalies, including those that count as no harm."""
@@ -55,6 +59,8 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """The situations that the nodes' events show."""
     flaws: dict[Harm, tuple[str, ...]] = {}
     """For each harm, the known flaws without which a control run did not show it."""
+    impact: Impact | None = None
+    """The loss, the latency, and the outages from the failure on."""
 
     @property
     def loses_data(self) -> bool:
@@ -100,20 +106,11 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
     if FAILED_WRITE in scenario.harms and (write := next(failed, None)):
         harms.setdefault(scenario.harms[FAILED_WRITE], f"a {write.f} was not acknowledged")
     outages = [window for window in windows if window.fault == scenario.outage]
-    observed = writes
-    if scenario.observer is not None:
-        observed = [
-            each for each in writes if int(each.invoke.process) % scenario.clients == scenario.observer
-        ]
     # A fault at the very start only prepares the scenario.
     first_fault_ns = min(
         (window.start_ns for window in windows if scenario.faults[window.fault].at_ms), default=history.end_ns
     )
-    calm = [
-        (write.end - write.start) / NS_PER_MS
-        for write in writes
-        if write.end is not None and write.end < first_fault_ns
-    ]
+    calm = any(write.end is not None and write.end < first_fault_ns for write in writes)
     is_erased = len({window.fault for window in windows}) == len(scenario.faults)
     if scenario.erases_only_copy and is_erased and calm and _unread_keys(history):
         harms.setdefault("lost", "the partition could not be read again after the disk was erased")
@@ -124,14 +121,17 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         or _explain_unexpected_isr_size(folder, spec, scenario, windows)
         or _explain_blind_spot(scenario, result, history, lost=any(harm in harms for harm in LOSSES))
     )
+    impact = _measure(history, result.impact, scenario, outages) if result.impact else None
+    latencies = impact.latencies if impact else ()
     return Observation(
         seed=spec.seed,
         dir=str(folder),
         harms=harms,
         doubt=doubt,
         unavailable=any(_writes_stopped(outage, writes) for outage in outages) if outages and calm else None,
-        pause_ms=max((_measure_longest_write_gap_ms(outage, observed) for outage in outages), default=None),
-        latency_ms=median(calm) if calm else None,
+        pause_ms=round(impact.writes.longest_s * 1000) if impact and impact.writes else None,
+        latency_ms=next((each.median_ms for each in latencies if each.operation in WRITES), None),
+        impact=impact,
         elected_uncleanly=bool(result.situations.get("unclean-election")),
         anomalies=frozenset(anomaly.name for anomaly in anomalies),
         situations=frozenset(name for name, count in result.situations.items() if count),
@@ -212,16 +212,43 @@ def _unread_keys(history: History) -> set[str]:
     return {str(read.invoke.key) for read in finals} - {str(read.invoke.key) for read in finished}
 
 
+def _measure(history: History, whole: Impact, scenario: Scenario, windows: list[FaultWindow]) -> Impact:
+    """Return the measures of the failure in `windows`, without the faults that only set its scene."""
+    measure = partial(measure_service, end_ns=round(whole.end_s * SECOND), background=BACKGROUND_KINDS)
+    own = measure(history, clients=scenario.clients)
+    writes = own.writes
+    if scenario.observer is not None:
+        ops = [
+            op for op in history.ops if op.is_fault or int(op.process) % scenario.clients == scenario.observer
+        ]
+        writes = measure(History(ops)).writes
+    # A background fault that begins with the run leaves `whole` without a latency.
+    latencies = tuple(each for each in whole.latencies or own.latencies if each.operation != END_TO_END)
+    return replace(
+        whole,
+        writes=_clip(writes, windows),
+        reads=_clip(own.reads, windows),
+        latencies=latencies,
+        measures=(),
+    )
+
+
+def _clip(outage: Outage | None, windows: list[FaultWindow]) -> Outage | None:
+    """Keep the complete outages from the failure on. The clients of a scenario return to a failed node on
+    purpose, so partial ones do not describe the configuration.
+    """
+    if outage is None or not windows:
+        return None
+    start_s = to_seconds(min(window.start_ns for window in windows))
+    periods = tuple(
+        replace(each, start_s=max(each.start_s, start_s))
+        for each in outage.periods
+        if each.end_s > start_s and not each.partial
+    )
+    seconds = [each.seconds for each in periods]
+    return replace(outage, total_s=round(sum(seconds), 3), longest_s=max(seconds, default=0), periods=periods)
+
+
 def _writes_stopped(outage: FaultWindow, writes: list[Operation]) -> bool:
     probed_ns = outage.end_ns - (outage.end_ns - outage.start_ns) * PROBED_FRACTION
     return not any(write.end is not None and probed_ns <= write.end <= outage.end_ns for write in writes)
-
-
-def _measure_longest_write_gap_ms(outage: FaultWindow, writes: list[Operation]) -> float:
-    ends = sorted(
-        write.end for write in writes if write.end is not None and outage.start_ns < write.end < outage.end_ns
-    )
-    return round(
-        max(later - earlier for earlier, later in pairwise([outage.start_ns, *ends, outage.end_ns]))
-        / NS_PER_MS
-    )

@@ -42,6 +42,10 @@ class Subject(Protocol):
         setting that has one, cheapest change first.
         """
 
+    def list_alternatives(self, change: Change) -> Sequence[Change]:
+        """Return additions to a fix that may let writes continue during a failure, cheapest first."""
+        return ()
+
     def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
         """Return the failures to test once `change` is applied to the settings. Raises `UserError` if the
         system would reject the changed settings.

@@ -10,6 +10,7 @@ from typing import Literal
 
 import msgspec
 
+from ...api.impact import Impact
 from ...api.registry import is_simulated
 from .failures import LOSSES, Harm, Scenario, ScenarioGroup
 from .observation import Observation
@@ -48,9 +49,11 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     scenarios: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     pause_ms: float | None = None
-    """The longest time without an acknowledged write in any outage."""
+    """The longest outage of writes."""
     latency_ms: float | None = None
     """The median duration of a write without faults."""
+    impact: Impact | None = None
+    """The measures of the run with the longest outage of writes."""
 
     def get_cell(self, column: str) -> Cell:
         return self.cells.get(column, Cell("not-tested"))
@@ -114,6 +117,11 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
         cells[harm] = msgspec.structs.replace(cells[harm], scope=scope)
     every = [run for _, observed in runs for run in observed]
     latencies = [run.latency_ms for run in every if run.latency_ms is not None]
+    worst = max(
+        (run for run in every if run.impact),
+        key=lambda run: (run.pause_ms is not None, run.pause_ms or 0),
+        default=None,
+    )
     return Row(
         failure=failure.name,
         title=failure.title,
@@ -124,6 +132,7 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
         notes=(f"Not tested: {failure.skipped}.",) if failure.skipped else failure.caveats,
         pause_ms=max((run.pause_ms for run in every if run.pause_ms is not None), default=None),
         latency_ms=round(median(latencies), 1) if latencies else None,
+        impact=worst.impact if worst else None,
     )
 
 
@@ -164,7 +173,14 @@ def _summarize_availability(runs: Runs) -> Cell:
     found = [(scenario, run) for scenario, run in counted if run.unavailable]
     scenario, run = (found or counted or planned)[0]
     if not counted:
-        return Cell("inconclusive", 0, 0, run.dir or None, scenario.description, run.doubt)
+        return Cell(
+            "inconclusive",
+            0,
+            0,
+            run.dir or None,
+            scenario.description,
+            run.doubt,
+        )
     detail = "writes were still not acknowledged at the end of the outage" if found else ""
     return Cell(
         "found" if found else "not-found", len(found), len(counted), run.dir, scenario.description, detail

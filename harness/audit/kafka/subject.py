@@ -13,7 +13,7 @@ from ...api.advice import Advice
 from ...api.errors import UserError
 from ...api.fault_kind import get_fault_kind
 from ...api.spec import Spec
-from ..experiments.failures import MAX_REPLICAS, Harm, Scenario, ScenarioGroup
+from ..experiments.failures import MAX_REPLICAS, SPARING_REPLICAS, Harm, Scenario, ScenarioGroup
 from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest
 from ..experiments.needs import falls_short, find_need, lacks_rate
@@ -40,6 +40,7 @@ from .config.defaults import (
     ELR,
     FLUSH,
     MAX_LONG,
+    MIN_ISR,
     OFFSET_RESET,
     OFFSET_STORE,
     OFFSETS_REPLICATION,
@@ -72,6 +73,8 @@ COMPANION_EDITS = {"min.insync.replicas": "replication.factor"}
 """A fix that raises the minimum also adds a third replica if it can, because writes would otherwise stop when
 one replica fails.
 """
+BROKERS = "brokers"
+"""The key of a change that adds brokers."""
 KNOWN_FIXES = {"power-loss-everywhere": FLUSH}
 
 
@@ -190,6 +193,18 @@ class KafkaSubject(Subject):
         }
         return for_risks | {key: value for key, value, applies in candidates if applies}
 
+    def list_alternatives(self, change: Change) -> list[Change]:
+        """Return layouts in which the minimum of in-sync replicas is a majority."""
+        settings = {**self.configuration.chaos_settings, **change}
+        current = int(settings["replication.factor"])
+        alternatives: list[Change] = []
+        for replicas in dict.fromkeys(max(each, current) for each in SPARING_REPLICAS):
+            layout = {"replication.factor": str(replicas), MIN_ISR: str(replicas // 2 + 1)}
+            brokers = {BROKERS: str(replicas)} if replicas > self.configuration.brokers else {}
+            if edits := {key: value for key, value in layout.items() if settings[key] != value}:
+                alternatives.append(brokers | edits)
+        return alternatives
+
     def list_weak_settings(self, failures: Collection[str]) -> dict[str, str]:
         """Return the current value of each setting that has a safer one, and that can matter under
         `failures`.
@@ -252,9 +267,13 @@ class KafkaSubject(Subject):
         return (*self.configuration.untested, *UNTESTED_OPERATIONS, *racks)
 
     def build_patches(self, change: Change) -> tuple[Patch, ...]:
-        return format_changed_files_as_diffs(self._apply(change))
+        return () if BROKERS in change else format_changed_files_as_diffs(self._apply(change))
 
     def advise(self, change: Change) -> Advice:
+        if BROKERS in change:
+            # The steps depend on the IDs and racks of brokers that do not exist yet.
+            goal = describe_goal({key: value for key, value in change.items() if key != BROKERS})
+            return ADVICE.build("more-brokers", brokers=change[BROKERS], goal=goal)
         changed = self._apply(change)
         after = build_configuration(changed.after)
         remaining = (
@@ -285,7 +304,11 @@ class KafkaSubject(Subject):
         )
 
     def _apply(self, change: Change) -> ChangedFiles:
-        return apply_to_copies(self._files, self._complete(change), self.topics)
+        files, settings = self._files, dict(self._complete(change))
+        if brokers := settings.pop(BROKERS, None):
+            options = msgspec.structs.replace(files.options, brokers=int(brokers))
+            files = read_and_parse_config_files(options, files.sources)
+        return apply_to_copies(files, settings, self.topics)
 
     def _complete(self, change: Change) -> Change:
         """Add the start offset that the runs assume, if `change` is the first thing to configure a

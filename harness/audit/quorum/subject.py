@@ -12,7 +12,7 @@ import msgspec
 from ...api.errors import UserError
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
-from ..experiments.failures import MAX_REPLICAS, ScenarioGroup
+from ..experiments.failures import MAX_REPLICAS, SPARING_REPLICAS, ScenarioGroup
 from ..experiments.limits import Limit, LimitTest
 from ..experiments.subject import Subject
 from ..model import Change, Patch
@@ -91,6 +91,10 @@ class QuorumSubject(Subject):
             ("commitlog.sync", "batch", config["commitlog.sync"] != "batch"),
         )
         return {key: value for key, value, applies in candidates if applies}
+
+    def list_alternatives(self, change: Change) -> list[Change]:
+        current = self._build_cluster(change).size
+        return [{"replication.factor": str(each)} for each in SPARING_REPLICAS if each > current]
 
     def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
         cluster = self._build_cluster(change, "sim" if simulated else self._backend)

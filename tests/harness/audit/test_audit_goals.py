@@ -79,11 +79,39 @@ def test_two_brokers_can_get_a_third_instead(brokers):
 def test_with_the_third_broker_writes_continue_while_one_is_down():
     options = {"only": "lost-disk,broker-crash", "kafka_version": "3.9"}
     result = audit(TWO_REPLICAS, brokers=2, **options)
-    assert "third broker" in describe_goals(result)
+    assert "grow the cluster to 3 brokers" in describe_goals(result)
     assert "broker-crash" in result.fixes[0].cost.unavailable
     fix = audit(TWO_REPLICAS, brokers=3, **options).fixes[0]
     assert (fix.change["replication.factor"], fix.change["min.insync.replicas"]) == ("3", "2")
     assert fix.cost.unavailable == ()
+    assert result.fixes[0].alternative.change == fix.change | {"brokers": "3"}
+
+
+@pytest.mark.campaign
+def test_a_minimum_of_all_replicas_is_lowered_in_the_alternative():
+    files = {
+        "server.properties": "default.replication.factor=3\nmin.insync.replicas=3\n",
+        "producer.properties": "acks=1\n",
+    }
+    fix = audit(files, "broker-crash", kafka_version="4.4").fixes[0]
+    assert (fix.change, fix.stops) == ({"acks": "all"}, ("broker-crash",))
+    assert fix.alternative.change == {"acks": "all", "min.insync.replicas": "2"}
+    followed = audit(files, "broker-crash", kafka_version="4.4", overrides=fix.alternative.change)
+    assert (followed.verdict.value, followed.rows[0].cells["unavailable"].state) == ("valid", "not-found")
+
+
+@pytest.mark.long
+def test_a_quorum_of_two_replicas_shows_its_outage_and_gets_a_third_instead():
+    files = write_ledger(grace=864000)
+    files["schema.cql"] = files["schema.cql"].replace("'dc1': 3", "'dc1': 2")
+    result = audit(files, "node-crash", overrides=dict.fromkeys(QUORUMS, "ONE"))
+    fix = result.fixes[0]
+    before, after = fix.cost.impacts["node-crash"]
+    assert (before.writes.longest_s, after.writes.longest_s) == (0, pytest.approx(5, abs=1))
+    assert "write outage 0.0 s → 5." in " ".join(format_audit_summary(result, Path("audit.html")).split())
+    assert fix.alternative.change["replication_factor"] == "3"
+    followed = audit(files, "node-crash", overrides=fix.alternative.change)
+    assert (followed.verdict.value, followed.rows[0].pause_ms) == ("valid", 0)
 
 
 @pytest.mark.long

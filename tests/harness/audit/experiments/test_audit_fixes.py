@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -31,7 +32,7 @@ SCENARIO = Scenario(
 class RuledSystem:
     """A subject and its runner.
 
-    A failure loses nothing if one of its cures is part of the change. Edit `e` stops writes.
+    A failure loses nothing if one of its cures is part of the change. Edit `e` stops writes without a `spare`.
     """
 
     configuration = None
@@ -70,7 +71,12 @@ class RuledSystem:
         if keys and keys == self.unproven:
             return Observation(seed=seed, dir="", doubt="no effect")
         safe = self.is_cured(failure.name, keys) or bool(keys and keys == self.lucky and seed == 0)
-        return Observation(seed=seed, dir="", harms={} if safe else {"lost": "x"}, unavailable="e" in keys)
+        return Observation(
+            seed=seed,
+            dir="",
+            harms={} if safe else {"lost": "x"},
+            unavailable="e" in keys and "spare" not in keys,
+        )
 
     def find_fixes(self, *tolerated: str) -> list[Fix]:
         return FixSearch(self, self, run_scenarios(self, self.list_failures({}), 2), 2).find_fixes(tolerated)
@@ -108,6 +114,24 @@ def test_a_loss_without_a_fix_does_not_hide_the_fix_of_another() -> None:
     (fix,) = RuledSystem({"power": [{"e"}], "disk": []}).find_fixes("power", "disk")
     assert (fix.prevents, fix.change) == (("power",), {"e": "on"})
     assert fix.cost.unavailable == ("power", "disk")
+
+
+@pytest.mark.parametrize(
+    ("offers", "unproven", "expected"),
+    [
+        (["useless", "spare"], (), {"e": "on", "spare": "on"}),
+        (["useless"], (), None),
+        (["spare"], ("e", "spare"), None),
+    ],
+)
+def test_an_alternative_must_be_shown_to_keep_writes_going(offers, unproven, expected) -> None:
+    system = RuledSystem({"crash": [{"e"}]}, unproven=unproven)
+    system.list_alternatives = lambda change: [{key: "on"} for key in offers]
+    search = FixSearch(system, system, run_scenarios(system, system.list_failures({}), 2), 2)
+    (plain,) = search.find_fixes(["crash"])
+    fix = search.add_alternative(plain, ["crash"])
+    assert (fix.stops, fix.alternative and fix.alternative.change) == (("crash",), expected)
+    assert search.add_alternative(plain, []) == plain
 
 
 def test_the_known_fix_of_an_optional_failure_comes_first_and_must_pass() -> None:
