@@ -194,12 +194,17 @@ class KafkaSubject(Subject):
         return for_risks | {key: value for key, value, applies in candidates if applies}
 
     def list_alternatives(self, change: Change) -> list[Change]:
-        """Return layouts in which the minimum of in-sync replicas is a majority."""
+        """Return layouts that need at most a majority in sync. The minimum is never raised, because it may
+        also apply to the internal topics, which keep their replicas.
+        """
         settings = {**self.configuration.chaos_settings, **change}
         current = int(settings["replication.factor"])
         alternatives: list[Change] = []
         for replicas in dict.fromkeys(max(each, current) for each in SPARING_REPLICAS):
-            layout = {"replication.factor": str(replicas), MIN_ISR: str(replicas // 2 + 1)}
+            layout = {
+                "replication.factor": str(replicas),
+                MIN_ISR: str(min(int(settings[MIN_ISR]), replicas // 2 + 1)),
+            }
             brokers = {BROKERS: str(replicas)} if replicas > self.configuration.brokers else {}
             if edits := {key: value for key, value in layout.items() if settings[key] != value}:
                 alternatives.append(brokers | edits)

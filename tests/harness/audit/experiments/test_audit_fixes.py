@@ -32,7 +32,8 @@ SCENARIO = Scenario(
 class RuledSystem:
     """A subject and its runner.
 
-    A failure loses nothing if one of its cures is part of the change. Edit `e` stops writes without a `spare`.
+    A failure loses nothing if one of its cures is part of the change.
+    Edit `e` stops writes without a `spare`.
     """
 
     configuration = None
