@@ -10,6 +10,7 @@ from ....harness.api.capabilities import Consumer, Groups, TopicPartition
 from ....harness.api.errors import UserError
 from ....harness.api.log_settings import VISIBILITY_DELAY
 from ....harness.api.wire_protocol import PROBE_TIMEOUT, Feature
+from .negotiation import REQUESTS
 from .request_trace import trace_failures
 from .wire.request_matching import API_KEYS
 
@@ -103,7 +104,7 @@ class FeatureTrial:
 
     @property
     def _has_stable_offsets(self) -> bool:
-        return max(self._versions.get(API_KEYS["ListOffsets"], ()), default=0) >= 2
+        return max(self._versions.get(REQUESTS["ListOffsets"][0], ()), default=0) >= 2
 
     async def _try_group(self) -> None:
         # Workloads also read a group's offsets from outside, before it has a member.
