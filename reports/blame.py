@@ -10,6 +10,7 @@ from typing import Any
 from ..harness.api.formatting import join_names_as_english_list
 from ..harness.api.results import TOLERANCE_EXCEEDED
 from ..harness.api.settings import format_setting_value
+from ..harness.api.stated_guarantee import UNSTATED
 
 MEANINGS = {
     "server": "the servers violated their guarantee",
@@ -58,6 +59,11 @@ def describe_exceeded_tolerance(anomaly: Mapping[str, Any]) -> str:
     return str(data.get(TOLERANCE_EXCEEDED, "")) if isinstance(data, Mapping) else ""
 
 
+def is_unstated(anomaly: Mapping[str, Any]) -> bool:
+    data = anomaly.get("data")
+    return isinstance(data, Mapping) and UNSTATED in data
+
+
 def describe_flaw(flaw: Mapping[str, Any], *, is_aside: bool = False) -> str:
     """Describe the known flaws to which an anomaly of `result.json` is attributed, or those that are named
     beside another cause.
@@ -85,6 +91,8 @@ def describe_blame(anomaly: Mapping[str, Any]) -> str:
     stored in `result.json`.
     """
     meaning = MEANINGS.get(str(anomaly.get("blame")), "")
+    if is_unstated(anomaly):
+        meaning = "no client setting explains it, and the adapter states no guarantee about it"
     flaw = anomaly.get("flaw")
     if flaw and anomaly.get("blame") == "server" and not flaw.get("contested"):
         return describe_flaw(flaw)
@@ -104,6 +112,8 @@ def describe_blame(anomaly: Mapping[str, Any]) -> str:
             meaning += " (never)" if "interval" in str(choice.get("setting")) else " (no limit)"
         if choice.get("safe") is None:
             meaning += ", and no other value prevents it"
+        elif choice.get("setting") == "driver":
+            meaning += "; omit --driver to use the bundled client"
         elif not weighed:
             meaning += (
                 f"; the safe value is {choice.get('setting')}={format_setting_value(choice.get('safe'))}"

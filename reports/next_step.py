@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ..harness.api.failures import SIGNATURE
 from ..harness.run.checking.advice import read_remarks
+from .blame import is_unstated
 from .remedies import find_advice_for_unknown_verdict
 from .witness import Group
 
@@ -58,6 +60,16 @@ def suggest_next_step(
         return "The cause is not known. Check the points above, and repeat the command below."
     if confirm:
         return f"This is a finding of a model. Run `{confirm}` to see whether the real system has it too."
+    anomalies = [
+        a for r in result.get("results") or () for a in r.get("anomalies") or () if not a.get("allowed")
+    ]
+    if anomalies and all(is_unstated(each) and SIGNATURE not in each["data"] for each in anomalies):
+        faultless = result.get("without_faults")
+        return (
+            "Look up whether the server's manual permits this, and state its guarantee in the adapter. "
+            + (f"Run `{faultless}` to see whether it needs a fault. " if faultless else "")
+            + "`chaos shrink` finds the fewest faults that cause it."
+        )
     if faultless := result.get("without_faults"):
         return (
             f"Run `{faultless}` to see whether it needs a fault, and then `chaos shrink` on a failing run, "

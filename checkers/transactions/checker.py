@@ -12,6 +12,7 @@ from typing import Any, get_args
 
 import msgspec
 
+from ...harness.api import stated_guarantee as stated
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import OPTIONS, CheckContext, Checker
 from ...harness.api.errors import make_unknown_name_error
@@ -79,6 +80,11 @@ ISOLATION = {
 """The consistency model that each value of the `isolation` setting guarantees, following PostgreSQL. Used
 if no model is specified.
 """
+_BY_ORDER = {
+    "real-time": {"serializable": "strict-serializable", "snapshot-isolation": "strong-snapshot-isolation"},
+    "none": {"strict-serializable": "serializable"},
+}
+"""How each value of `guarantee.order` changes a model."""
 _HAS_REAL_TIME = "has-real-time"
 _WITHOUT_REAL_TIME = {
     "strict-serializable": "strong-session-serializable",
@@ -263,7 +269,7 @@ def _get_boolean_option(context: CheckContext, name: str) -> bool:
 
 def get_consistency_model(context: CheckContext) -> str:
     """Return the consistency model to check. Use the explicitly configured model if there is one, then the
-    model implied by the `isolation` setting, and otherwise the strongest model.
+    stated guarantee, then the model that the `isolation` setting implies, and otherwise the strongest model.
 
     With reads from standbys, snapshot isolation is weakened to parallel snapshot isolation. Standbys expose
     commits in log order and the primary in memory order, so a long fork is possible (Jepsen, Amazon RDS for
@@ -273,6 +279,9 @@ def get_consistency_model(context: CheckContext) -> str:
     if asked:
         return parse_consistency_model(str(asked)).name
     model = ISOLATION.get(str(context.config.get("isolation", "")), DEFAULT)
+    model = stated.get_stated(context.config, stated.ISOLATION) or model
+    if order := stated.get_stated(context.config, stated.ORDER):
+        model = _BY_ORDER[order].get(model, model)
     if context.config.get("reads") == "standby" and model == "snapshot-isolation":
         return "parallel-snapshot-isolation"
     return model

@@ -165,7 +165,7 @@ def _collect_permits(history: History, context: CheckContext) -> _Permits:
     systems = _load_or_infer_plugin("systems", context.system, context.config)
     workloads = _load_or_infer_plugin("workloads", context.workload, context.config)
     strain = Strain(
-        without_power=_count_max_nodes_powered_off(history),
+        without_power=count_max_nodes_powered_off(history),
         without_disk=_count_max_wiped_disks(history, context),
         clocks_moved=any(fault.f == "clock" and fault.type == "ok" for fault in history.injected_faults),
         lasted_ms=WallTime(history).measure_ms(0, history.end_ns),
@@ -245,7 +245,7 @@ def fill_default_settings(plug_in: Any, config: Mapping[str, Any]) -> dict[str, 
     return {setting.name: setting.default for setting in plug_in.settings} | dict(config)
 
 
-def _count_max_nodes_powered_off(history: History) -> int:
+def count_max_nodes_powered_off(history: History) -> int:
     off: set[str] = set()
     most = 0
     for fault in history.injected_faults:

@@ -24,6 +24,7 @@ from .permitted_anomalies import Cost, Strain
 from .request_delay import RequestMatcher
 from .roles import RoleTracker
 from .settings import Scope, Value
+from .stated_guarantee import Terms
 from .topology import NodeInfo, Topology
 from .variations import Variation
 
@@ -206,6 +207,10 @@ class Guarantees:
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         """Return a one-line description of what this configuration does and does not guarantee."""
         return ""
+
+    def get_terms(self) -> Terms | None:
+        """Return what the run of an adapter file has established about its guarantee."""
+        return None
 
     def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
         """Return False if this configuration guarantees nothing about acknowledged operations."""

@@ -398,6 +398,7 @@ def _recheck_stored_run(
         # Drop earlier checker errors, because the checkers run again.
         of_checkers = {f"{result.checker}: {result.reason}" for result in before.results}
         recording.problems = [p for p in before.problems if p.reason not in of_checkers]
+        recording.terms = before.terms or None
         recording.excess = before.excess or None
         recording.phases = before.phases or recording.phases
         recording.is_overloaded = bool(before.is_overloaded)

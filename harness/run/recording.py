@@ -9,6 +9,7 @@ import msgspec
 from ..api.failures import Failure
 from ..api.node import NodeEvent
 from ..api.scenarios import Execution
+from ..api.stated_guarantee import Terms
 from ..faults.failovers import Failovers
 from ..faults.pacing import Wait
 from ..faults.tolerance import ToleranceExceeded
@@ -113,5 +114,7 @@ class Recording(msgspec.Struct):
     excess: ToleranceExceeded | None = None
     remarks: list[str] = msgspec.field(default_factory=list)
     failures: list[Failure] = msgspec.field(default_factory=list)
+    terms: Terms | None = None
+    """Those of the stored result, if a run is checked again."""
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""

@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ...api import registry
+from ...api import registry, stated_guarantee
 from ...api.cluster import Cluster
 from ...api.errors import UserError
 from ...api.history.history import History
@@ -74,7 +74,14 @@ class ProtocolSystem(SingleFileSystem):
         name = self.adapter.protocol
         recorded = Scope("harness")(PROTOCOL_SETTING, name, "The adapter's protocol", choices=(name,))
         merged = {setting.name: setting for setting in self.settings}
-        for setting in (*self.protocol.settings, PROBE_TIMEOUT, FORCED, FAILOVER, recorded):
+        for setting in (
+            *self.protocol.settings,
+            *stated_guarantee.SETTINGS,
+            PROBE_TIMEOUT,
+            FORCED,
+            FAILOVER,
+            recorded,
+        ):
             try:
                 default = setting.parse(merged.get(setting.name, setting).default)
             except UserError as error:
@@ -256,7 +263,11 @@ class ProtocolSystem(SingleFileSystem):
             raise error
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        return super().describe_guarantee(config) or self.protocol.describe_guarantee(config)
+        return stated_guarantee.describe_stated(config, super().describe_guarantee(config))
+
+    def get_terms(self) -> stated_guarantee.Terms:
+        own = super().get_terms()
+        return replace(self.protocol.get_terms() or own, text=own.text, driver=own.driver)
 
     def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
         return self.protocol.guarantees_anything(config)

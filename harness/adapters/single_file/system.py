@@ -26,11 +26,13 @@ from ...api.node_process import NodeFile
 from ...api.results import Anomaly
 from ...api.settings import Scope
 from ...api.spec import Spec
+from ...api.stated_guarantee import Terms
 from ...api.storage_checks import ReplicaDigest
 from ...api.system import Change, ClusterView
 from ...api.system_features import RECOVER_AFTER
 from ...api.topology import SERVICE, NodeInfo, Topology, make_client_host_names
 from ...api.wire_protocol import Claim
+from ...drivers.command import LIBRDKAFKA
 from ...nodes.faketime import SETTING as FAKETIME
 from ..external_system import POLL_S, ExternalSystem
 from . import containers, deployment, optional_checks, zero_token
@@ -319,6 +321,11 @@ class SingleFileSystem(ExternalSystem):
 
     def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
         return create_client(self.adapter, "key-value", cluster, HOST, self._config, self._learned, node=node)
+
+    def get_terms(self) -> Terms:
+        return Terms(
+            text=str(self.adapter.get("promise", "")), driver=self.driver if self.driver == LIBRDKAFKA else ""
+        )
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return str(self.adapter.get("promise", ""))

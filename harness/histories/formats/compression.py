@@ -19,6 +19,8 @@ from ...api.history.limits import MEGABYTE, TooLarge
 
 CHUNK_BYTES: Final = 1 << 20
 _PADDING: Final = re.compile(rb"\0*")
+_SKIPPABLE_FRAME: Final = re.compile(rb"[\x50-\x5f]\x2a\x4d\x18")
+"""The start of a file from `pzstd` (RFC 8878, section 3.1.2)."""
 
 
 class Codec(NamedTuple):
@@ -93,8 +95,10 @@ def _read_zstd(raw: bytes) -> Iterator[bytes]:
     else:
         from backports import zstd
 
+    # `zstd --long` needs a larger window. Its memory is used only as far as the limited output fills it.
+    window = zstd.DecompressionParameter.window_log_max
     try:
-        yield from _read_streams(zstd.ZstdDecompressor, raw)
+        yield from _read_streams(partial(zstd.ZstdDecompressor, options={window: window.bounds()[1]}), raw)
     except zstd.ZstdError as error:
         raise OSError(str(error)) from None
 
@@ -130,4 +134,6 @@ def detect_codec(path: Path) -> Codec | None:
 
 
 def _find_codec(start: bytes) -> Codec | None:
+    if _SKIPPABLE_FRAME.match(start):
+        return next(each for each in CODECS if each.name == "zstd")
     return next((each for each in CODECS if start.startswith(each.magic)), None)

@@ -41,6 +41,7 @@ from .hazards import list_hazards
 from .impact import measure_impact
 from .situations import list_unreachable_situations
 from .slowdown import find_slowdown
+from .stated_guarantee import describe_terms, review_blame
 from .tested import (
     Tested,
     count_faults_by_kind,
@@ -80,10 +81,11 @@ def check_and_explain(
     delays_ms = sum(each.delay_ms for fault in faults for each in fault.conditions)
     waited_ms = sum(wait.seconds for wait in recording.waits) * 1000 + delays_ms
     waited_ms = min(waited_ms, spec.config.get(OVERTIME.name, 0))
+    terms = recording.terms or system.get_terms()
     context = CheckContext(
         system=spec.system,
         workload=spec.workload,
-        config=spec.config,
+        config={**spec.config, "isolation": terms.isolation} if terms and terms.isolation else spec.config,
         bugs=frozenset(spec.bugs),
         events=recording.events,
         options=options or {},
@@ -126,7 +128,11 @@ def check_and_explain(
         result.results = blame_schedule(result.results, recording.excess, history)
     result.model = system.describe_model(config) or msgspec.UNSET
     _attribute_flaws(result, system, config, history, recording, spec.accept, run_control)
+    driver = spec.driver or (terms.driver if terms else "")
+    result.results = review_blame(result.results, history, config, terms, driver)
+    result.terms = terms or msgspec.UNSET
     result.remarks += (
+        *(describe_terms(config, terms) if terms else ()),
         *system.get_verdict_notes(msgspec.structs.replace(spec, config=config), history, result.anomalies),
         *describe_strict_power_loss(spec.config, history, result.anomalies),
         *describe_unflushed_setup(spec.config, history, result.anomalies),

@@ -35,6 +35,7 @@ from ...api.results import (
     ignore_low_coverage,
 )
 from ...api.schedule import BEFORE_CRASH
+from ...api.stated_guarantee import Terms
 from ...explain.guard import explaining
 from ...explain.target_nodes import SELF_REPORTING, annotate_target_nodes
 from ...faults.tolerance import ToleranceExceeded
@@ -128,6 +129,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """The signatures of the accepted failures, if they prevented some or all of the final reads."""
     unchecked: str | msgspec.UnsetType = msgspec.UNSET
     """The results and conditions in a valid history file that no checker read, as a phrase."""
+    terms: Terms | msgspec.UnsetType = msgspec.UNSET
+    """Set for the run of an adapter file."""
     model: str | msgspec.UnsetType = msgspec.UNSET
     """How the bundled system related to the real product in this run, as one line."""
     confirm: str | msgspec.UnsetType = msgspec.UNSET

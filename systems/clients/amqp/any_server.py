@@ -56,6 +56,3 @@ class AmqpProtocol(SafeSettings, StoreProtocol):
 
     def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
         return bool(config[CONFIRMS.name])
-
-    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        return "every confirmed message is delivered at least once" if config[CONFIRMS.name] else "nothing"

@@ -60,6 +60,8 @@ class CqlProtocol(CqlGuarantees, StoreProtocol):
             return str(error) or "no response"
 
     async def _create_tables(self, cluster: Cluster, config: Mapping[str, Any]) -> bool:
+        from cassandra.protocol import ConfigurationException
+
         from .client import CqlSession, SchemaCreator
 
         if self._create_table is None:
@@ -75,7 +77,14 @@ class CqlProtocol(CqlGuarantees, StoreProtocol):
             read_repair = "" if config["read_repair"] == "BLOCKING" else config["read_repair"]
             creator = SchemaCreator(nodes, read_repair, config["gc_grace_seconds"], str(replication))
             self._create_table = creator.create_next_missing_table
-        self._has_tables = self._has_tables or await self._create_table()
+        try:
+            self._has_tables = self._has_tables or await self._create_table()
+        except ConfigurationException as error:
+            # ScyllaDB rejects SimpleStrategy. In one data centre, both strategies keep as many replicas.
+            if config[STRATEGY.name] != STRATEGY.default or str(STRATEGY.default) not in str(error):
+                raise
+            self._create_table = None
+            return await self._create_tables(cluster, {**config, STRATEGY.name: "NetworkTopologyStrategy"})
         return self._has_tables
 
     async def try_capability(self, capability: str, client: Any, key: str) -> None:

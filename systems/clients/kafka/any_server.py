@@ -183,16 +183,6 @@ class KafkaProtocol(WireProtocol):
     def guarantees_anything(self, config: Mapping[str, Any]) -> bool:
         return str(config["acks"]) != "0"
 
-    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        if config["acks"] != "all":
-            return f"an acknowledged record can be lost (acks={config['acks']})"
-        if not config["enable.idempotence"]:
-            return "no acknowledged record is lost; retries may duplicate and reorder"
-        return (
-            "no acknowledged record is lost or duplicated; "
-            "transactions are all or nothing to read_committed consumers"
-        )
-
     def get_permitted_anomalies(self, config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
         yield from guarantees.list_producer_costs(config)
         if config[DURABILITY.name] == "write" and 2 * strain.without_power > config[REPLICAS.name]:

@@ -19,6 +19,7 @@ class PostgresProtocol(SqlProtocol):
     client_modules = ("pg8000",)
     extra = "postgres"
     read_only_query = IS_STANDBY
+    level_query = "SHOW transaction_isolation"
     candidates: Mapping[str, Sequence[str]] = {
         sql.BEGIN.name: (
             "BEGIN ISOLATION LEVEL {level}",

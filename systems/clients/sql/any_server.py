@@ -24,6 +24,8 @@ from ....harness.api.masking import register_public_names
 from ....harness.api.node import Address
 from ....harness.api.node_process import NodeFile
 from ....harness.api.results import Anomaly
+from ....harness.api.stated_guarantee import ISOLATION as GUARANTEED
+from ....harness.api.stated_guarantee import Terms, get_stated
 from ....harness.api.topology import Topology
 from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Monitor
 from ..session import client_host_number
@@ -32,6 +34,7 @@ from .client import CAPABILITIES, SqlClient
 from .configured import ConfiguredConnection, SqlError, describe_database
 from .database import ELEMENTS, Connection, Database
 from .forms import Forms, validate_forms
+from .isolation import LEVELS, find_level, list_weaker, list_weaker_forms
 from .settings import ABORT_ERROR, APPEND, BEGIN, ISOLATION, READS, TEXT_TYPE, WRITE
 
 LOGIN_HINT = "the login is set by sql.user, sql.password and sql.database"
@@ -53,12 +56,16 @@ class SqlProtocol(StoreProtocol):
     """The values to try for each setting that holds SQL, starting with that of the original server. Each
     value of `sql.begin` must name the level, because the history is checked against it.
     """
+    level_query: str
+    """A query for the default isolation level."""
     rolls_back = False
     """True once ROLLBACK has undone a statement."""
 
     def __init__(self) -> None:
         super().__init__()
         self._forms = Forms(self.candidates)
+        self._terms: Terms | None = None
+        self._is_level_given = False
 
     @abstractmethod
     def get_driver(self) -> Database: ...
@@ -141,8 +148,14 @@ class SqlProtocol(StoreProtocol):
                 (await self._connect_anywhere(cluster, config)).close()
             except OSError as error:
                 return f"{str(error) or 'no response'} ({LOGIN_HINT})"
-            if errors := await self._forms.choose(BEGIN.name, config, partial(self._try_begin, cluster)):
-                return f"{errors}, for example to BEGIN if the server has only one isolation level"
+            weaker = list_weaker_forms(self.candidates[BEGIN.name], config[ISOLATION.name])
+            if errors := await self._forms.choose(
+                BEGIN.name, config, partial(self._try_begin, cluster), weaker
+            ):
+                return (
+                    f"{errors}. If the server has only one isolation level, set it to BEGIN, "
+                    f"and state that level in {GUARANTEED.name}"
+                )
         return await super().check_health(cluster, config)
 
     async def write_probe(self, client: Any, number: int) -> None:
@@ -154,6 +167,8 @@ class SqlProtocol(StoreProtocol):
     async def try_features(
         self, cluster: Cluster, config: Mapping[str, Any], capabilities: frozenset[str]
     ) -> Sequence[Feature]:
+        if not capabilities.isdisjoint(FORMS_NEEDED):
+            self._terms = await self._negotiate(cluster, self._forms.fill(config))
         try_rollback = partial(self._try_rollback, cluster, self._forms.fill(config))
         no_rollback = await try_rollback() and await try_rollback()  # One failure may be due to an election.
         self.rolls_back = not no_rollback
@@ -235,8 +250,45 @@ class SqlProtocol(StoreProtocol):
                 f"If it proves a rollback, quote the server's words in --set {ABORT_ERROR.name}"
             )
 
-    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
-        return f"{config['isolation']} transactions; no acknowledged commit is lost"
+    def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Request the level that the adapter guarantees."""
+        self._is_level_given = ISOLATION.name in given
+        level = next((name for name, model in LEVELS.items() if model == given.get(GUARANTEED.name)), None)
+        return {ISOLATION.name: level} if level else {}
+
+    def get_terms(self) -> Terms | None:
+        return self._terms
+
+    async def _negotiate(self, cluster: Cluster, config: Mapping[str, Any]) -> Terms | None:
+        """Return the level to check if it is below the default. Raise `UserError` if the server rejects a
+        level that the user chose.
+        """
+        begin = config[BEGIN.name]
+        level = config[ISOLATION.name] if "{level}" in begin else find_level(begin)
+        weaker = list_weaker(config[ISOLATION.name])
+        if self._is_level_given or get_stated(config, GUARANTEED):
+            if level in weaker and BEGIN.name in self._forms.rejected:
+                raise UserError(
+                    f"the server rejects the isolation level: {self._forms.rejected[BEGIN.name]}. "
+                    f"Pass --set {ISOLATION.name}={level} --set {GUARANTEED.name}={LEVELS[level]}"
+                )
+            return None
+        reason = "the transactions begin at that level"
+        with (
+            contextlib.suppress(*FAILURES),
+            closing(await self._connect_anywhere(cluster, config)) as connection,
+        ):
+            async with asyncio.timeout(HEALTH_S):
+                if level is None:
+                    level = find_level(str(await connection.fetch(self.level_query)))
+                    reason = f"{BEGIN.name} names no level, and that is the server's default"
+                if level == "serializable" and (limit := await self.explain_no_serializability(connection)):
+                    level, reason = "repeatable-read", limit
+        return Terms(isolation=level, reason=reason) if level in weaker else None
+
+    async def explain_no_serializability(self, connection: Connection) -> str:
+        """Return why the cluster is not serializable although it accepts that level, or an empty string."""
+        return ""
 
 
 class _Client(SqlClient):

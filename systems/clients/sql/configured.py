@@ -9,6 +9,7 @@ from typing import Any
 
 from .database import Connection, Database
 from .forms import build_dialect
+from .isolation import format_level
 from .settings import ABORT_ERROR, BEGIN, ISOLATION
 
 QUOTED_CHARACTERS = 120
@@ -35,7 +36,7 @@ class ConfiguredConnection:
     def __init__(self, connection: Connection, driver: Database, config: Mapping[str, Any]) -> None:
         self._connection = connection
         self._driver = driver
-        level = config[ISOLATION.name].replace("-", " ").upper()
+        level = format_level(config[ISOLATION.name])
         self._begin = config[BEGIN.name].replace("{level}", level).split(";")
         self._abort_error = config[ABORT_ERROR.name]
         self._needs_rollback = False

@@ -32,9 +32,16 @@ class Forms:
         }
 
     async def choose(
-        self, name: str, config: Mapping[str, Any], trial: Callable[[Mapping[str, Any]], Awaitable[None]]
+        self,
+        name: str,
+        config: Mapping[str, Any],
+        trial: Callable[[Mapping[str, Any]], Awaitable[None]],
+        fallbacks: Sequence[str] = (),
     ) -> str:
-        """Choose a form for which `trial` succeeds. Return the errors if there is none."""
+        """Choose a form for which `trial` succeeds. Return the errors if there is none.
+
+        `fallbacks` are tried after the candidates, and their errors are omitted.
+        """
 
         async def find_error(form: str) -> str:
             try:
@@ -45,11 +52,11 @@ class Forms:
 
         if name in self.chosen:
             return ""
-        forms = [config[name]] if config[name] else self._candidates[name]
+        forms = [config[name]] if config[name] else [*self._candidates[name], *fallbacks]
         errors = []
         for form in forms:
             if error := await find_error(form):
-                errors.append(error)
+                errors += [] if form in fallbacks else [error]
                 continue
             # The first form may have failed only because the server was still starting.
             if errors and (error := await find_error(forms[0])):

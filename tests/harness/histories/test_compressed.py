@@ -107,3 +107,12 @@ def test_a_replay_of_a_compressed_run_is_rejected(tmp_path):
     (run / "history.jsonl").rename(run / "history.jsonl.gz")
     done = invoke("replay", run, "--out", tmp_path)
     assert (done.exit_code, "decompress all files" in done.output) == (2, True), done.output
+
+
+@pytest.mark.parametrize(
+    ("start", "window_log"), [(b"P*M\x18\4\0\0\0size", 20), (b"", 31)], ids=["pzstd", "long"]
+)
+def test_variants_of_zstd_are_read(start, window_log):
+    raw_block = (len(STALE_READ) << 3 | 1).to_bytes(3, "little") + STALE_READ
+    frame = b"(\xb5/\xfd\0" + bytes([window_log - 10 << 3]) + raw_block
+    assert decompress(start + frame, 1 << 20) == STALE_READ

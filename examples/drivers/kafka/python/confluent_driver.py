@@ -7,10 +7,21 @@ RENAMED = {
     "fetch.max.wait.ms": "fetch.wait.max.ms",
     "metadata.max.age.ms": "topic.metadata.refresh.interval.ms",
 }
+# The nearest values that librdkafka has.
+VALUES = {
+    ("auto.offset.reset", "none"): "error",
+    ("partition.assignment.strategy", "sticky"): "cooperative-sticky",
+}
+CLASSIC_ONLY = ("session.timeout.ms", "heartbeat.interval.ms", "partition.assignment.strategy")
 
 
 def rename(config):
-    return {RENAMED.get(name, name): value for name, value in config.items()}
+    dropped = CLASSIC_ONLY if config.get("group.protocol") == "consumer" else ()
+    return {
+        RENAMED.get(name, name): VALUES.get((name, value), value)
+        for name, value in config.items()
+        if name not in dropped
+    }
 
 
 def to_partitions(offsets):

@@ -75,7 +75,7 @@ class Server:
 
         async def main():
             async with await asyncio.start_server(self.serve, "127.0.0.1", 0) as listener:
-                protocol = PostgresProtocol()
+                protocol = self.protocol = PostgresProtocol()
                 config = parse_settings_and_fill_defaults((*protocol.settings, PROBE_TIMEOUT), {}) | settings
                 cluster = SimpleNamespace(
                     members=("n1",),
@@ -177,3 +177,31 @@ def test_form_needs_its_parameters(name):
         protocol.validate(Topology(nodes=()), config | {name: form})
     with pytest.raises(UserError, match=rf"{name}: write \? for"):
         protocol.validate(Topology(nodes=()), config | {name: "REPLACE INTO chaos_items VALUES (%s, %s)"})
+
+
+def test_rejected_level_is_lowered_unless_it_is_guaranteed(server):
+    server.changes = {" ISOLATION LEVEL REPEATABLE READ": ""}
+    assert "REPEATABLE READ" in server.run({})["usual form of sql.begin"]
+    assert server.protocol.get_terms().isolation == "repeatable-read"
+    with pytest.raises(UserError, match="--set isolation=repeatable-read"):
+        server.run({"guarantee.isolation": "serializable"})
+
+
+def test_default_level_counts_only_if_none_is_requested(server):
+    server.changes = {
+        "SHOW transaction_isolation": "SELECT 'read committed'",
+        " ISOLATION LEVEL SERIALIZABLE": "",
+    }
+    server.run(PLAIN_BEGIN)
+    assert server.protocol.get_terms().isolation == "read-committed"
+    server.run({})
+    assert server.protocol.get_terms() is None
+
+
+def test_expired_transaction_may_have_committed(server):
+    def commit(client):
+        server.changes = {"COMMIT": sqlite3.Error("Transaction expired or aborted by a conflict", "40001")}
+        return client.transact([("w", "k", 1)])
+
+    with pytest.raises(Indeterminate):
+        server.run(PLAIN_BEGIN, commit)

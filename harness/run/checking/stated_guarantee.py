@@ -1,0 +1,115 @@
+"""Compares the anomalies that are blamed on a server with what it guarantees to the client that was used."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...api.anomalies import Cause, get_anomaly_definition
+from ...api.blame import count_max_nodes_powered_off
+from ...api.failures import SIGNATURE
+from ...api.history.history import History
+from ...api.permitted_anomalies import Cost
+from ...api.results import Anomaly, Blame, Result, UnsafeSetting
+from ...api.stated_guarantee import (
+    DURABILITY,
+    ISOLATION,
+    ORDER,
+    REPLICATION,
+    UNSTATED,
+    Terms,
+    describe_stated,
+    get_stated,
+)
+from ...drivers.command import LIBRDKAFKA
+from ...drivers.kafka import ROLE
+
+LOSS = (Cause.GONE, "incompatible-order")
+"""After a list has lost its end, later appends contradict the earlier reads."""
+DESCRIPTIVE = "this only describes the server, so change the server's configuration first"
+NO_KIP_890 = (
+    "librdkafka lacks KIP-890, so a request that a fault delays can cause this on a correct broker: "
+    "this run confirms no bug of the broker unless it also fails with --nemesis none"
+)
+
+
+def review_blame(
+    results: Sequence[Result], history: History, config: Mapping[str, Any], terms: Terms | None, driver: str
+) -> tuple[Result, ...]:
+    """Blame a weaker guarantee for what it permits, and mark the anomalies that no stated guarantee covers.
+
+    `terms` is None for a system that is no adapter file, and thus knows its own guarantee.
+    """
+
+    def review(anomaly: Anomaly) -> Anomaly:
+        if anomaly.blame is not Blame.SERVER or anomaly.proof or anomaly.flaw or anomaly.allowed:
+            return anomaly
+        row = get_anomaly_definition(anomaly.name)
+        faults = (
+            History(history.injected_faults)
+            if row.loss or row.at_end
+            else _list_faults_before(anomaly, history)
+        )
+        costs = [*_list_stated_costs(config, faults)]
+        if get_stated(config, ORDER) == "none" and not row.loss:  # Lag explains no permanent loss.
+            costs.append(Cost(ORDER.name, "none", "real-time", (Cause.STALE_COPY,), note=DESCRIPTIVE))
+        if driver == LIBRDKAFKA and faults.ops and _has_driven_transactions(history, config):
+            costs.append(Cost("driver", driver, "none", (Cause.LATE_REQUEST,), Blame.CLIENT, note=NO_KIP_890))
+        for cost in costs:
+            if {anomaly.name, *row.causes}.intersection(cost.permits):
+                choice = UnsafeSetting(cost.setting, cost.value, cost.safe, cost.note)
+                return replace(anomaly, blame=cost.blame, permitted_by=choice)
+        if terms is None or terms.text or _is_covered(anomaly, config):
+            return anomaly
+        return replace(anomaly, data=anomaly.data | {UNSTATED: True})
+
+    if terms is None and driver != LIBRDKAFKA:
+        return tuple(results)
+    return tuple(replace(each, anomalies=tuple(map(review, each.anomalies))) for each in results)
+
+
+def describe_terms(config: Mapping[str, Any], terms: Terms) -> Iterator[str]:
+    if stated := describe_stated(config):
+        yield f"stated guarantee: {stated}"
+    if terms.isolation and not (config.get("elle.consistency-model") or get_stated(config, ISOLATION)):
+        yield (
+            f"checked at isolation={terms.isolation}, because {terms.reason}: "
+            f"to check another level, state it with --set {ISOLATION.name}"
+        )
+
+
+def _list_faults_before(anomaly: Anomaly, history: History) -> History:
+    cited = frozenset(anomaly.ops)
+    ends = (o.completion.index for o in history.operations if o.completion and o.invoke.index in cited)
+    last = max([*cited, *ends], default=len(history.ops))
+    return History([op for op in history.injected_faults if op.index <= last])
+
+
+def _list_stated_costs(config: Mapping[str, Any], faults: History) -> Iterator[Cost]:
+    kinds = {op.f for op in faults.ops if op.type in ("ok", "info")}
+    durability, replication = get_stated(config, DURABILITY), get_stated(config, REPLICATION)
+    # A majority of synchronous replicas must lose power before a write can be lost.
+    copies = int(config.get("replication.factor", 2 if replication == "synchronous" else 1))
+    has_lost_cache = durability == "write" and 2 * count_max_nodes_powered_off(faults) > copies
+    has_lost_memory = durability == "memory" and not kinds.isdisjoint(("kill", "stop", "power"))
+    if has_lost_cache or has_lost_memory:
+        yield Cost(DURABILITY.name, durability, "fsync", LOSS, note=DESCRIPTIVE)
+    if replication == "asynchronous" and kinds:
+        yield Cost(REPLICATION.name, replication, "synchronous", LOSS, note=DESCRIPTIVE)
+
+
+def _has_driven_transactions(history: History, config: Mapping[str, Any]) -> bool:
+    return config.get(ROLE.name) != "consumer" and any(
+        f in ("txn", "transfer") for f, _ in history.outcome_counts
+    )
+
+
+def _is_covered(anomaly: Anomaly, config: Mapping[str, Any]) -> bool:
+    """Return True if a setting states the guarantee that the anomaly violates."""
+    row = get_anomaly_definition(anomaly.name)
+    is_durable = bool(get_stated(config, DURABILITY) or get_stated(config, REPLICATION))
+    is_ordered = bool(get_stated(config, ISOLATION) or get_stated(config, ORDER))
+    may_be_loss = bool({anomaly.name, *row.causes}.intersection(LOSS))
+    return SIGNATURE not in anomaly.data and ((is_durable and may_be_loss) or (is_ordered and not row.writes))
