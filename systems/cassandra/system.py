@@ -15,6 +15,7 @@ from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
+from ..clients.bundled import BundledServer
 from ..clients.cql.system import CLIENT_SETTINGS, CqlSystem
 from .nodetool import run_nodetool
 
@@ -54,10 +55,11 @@ def has_fixed_ring(topology: Topology) -> bool:
     return not any(node.spare for node in topology.nodes)
 
 
-class CassandraSystem(CqlSystem):
+class CassandraSystem(BundledServer, CqlSystem):
     """Adapter for Cassandra, registered as `cassandra` in the `chaos.systems` entry point group."""
 
     name = "cassandra"
+    protocol_name = "cql"
     module = "chaos_harness.systems.cassandra.node"
     description = (
         "Apache Cassandra: last-write-wins storage with lightweight transactions (cannot be simulated)"
@@ -83,6 +85,10 @@ class CassandraSystem(CqlSystem):
         "repair": "runs `nodetool repair --full`",
         "cleanup": "runs `nodetool cleanup`, which drops the data that the node no longer owns",
     }
+
+    async def check_installation(self, cluster: Cluster) -> str:
+        """Wait for the tables that a node creates, and for the delivery of all hints."""
+        return "" if await CqlSystem.is_healthy(self, cluster) else self.lacking
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         if str(given.get("spares", 0)) == "0":

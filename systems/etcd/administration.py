@@ -1,4 +1,4 @@
-"""Operator tasks on an etcd cluster: the health check, leadership and membership changes, and admin actions.
+"""Operator tasks on an etcd cluster: leadership and membership changes, and admin actions.
 
 A membership change is retried until the member list shows it, because etcd rejects changes for five seconds
 after any member was unreachable. The caller enforces the timeout.
@@ -19,7 +19,7 @@ from ..clients.etcd.gateway import ErrorResponse, Gateway, encode_base64
 from ..clients.etcd.kv_service import KvService
 from ..clients.etcd.status import parse_role
 from . import PEER, format_http_url
-from .system import ANSWER_S, HOST, MAX_LAG, MOVE_S
+from .system import ANSWER_S, HOST, MOVE_S, EtcdSystem
 
 REQUEST_ERRORS = (DefiniteFailure, OSError)
 COMPACTION_S = 5.0
@@ -39,23 +39,8 @@ async def call_member(
 
 
 async def is_cluster_healthy(cluster: Cluster) -> bool:
-    """Return True if all members agree on the leader and have applied nearly all of its log."""
-    try:
-        statuses = [await call_member(cluster, node, "maintenance/status") for node in cluster.members]
-    except REQUEST_ERRORS:
-        return False
-    leaders = {status.get("leader", "0") for status in statuses}
-    if len(leaders) != 1 or "0" in leaders or any(status.get("isLearner") for status in statuses):
-        return False
-    applied = [int(status.get("raftAppliedIndex", 0)) for status in statuses]
-    if max(applied) - min(applied) <= MAX_LAG:
-        return True
-    # Clients may be writing, so ask again: every member must have reached what the first round saw.
-    try:
-        statuses = [await call_member(cluster, node, "maintenance/status") for node in cluster.members]
-    except REQUEST_ERRORS:
-        return False
-    return all(int(status.get("raftAppliedIndex", 0)) >= max(applied) - MAX_LAG for status in statuses)
+    """A released name for `EtcdSystem.is_healthy`."""
+    return await EtcdSystem().is_healthy(cluster)
 
 
 async def read_digest(cluster: Cluster, node: str) -> ReplicaDigest:

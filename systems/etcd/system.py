@@ -15,6 +15,7 @@ from ...harness.api.storage_checks import ReplicaDigest
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME
+from ..clients.bundled import BundledServer
 from ..clients.etcd.settings import CAPABILITIES, CLIENT_SETTINGS, EtcdGuarantees
 from . import BACKEND_BATCH, CATCH_UP_ENTRIES, COMPACTION_BATCH, PEER, ROLE
 from .distribution import ETCD
@@ -27,7 +28,7 @@ PEER_PORT = 2380
 ANSWER_S = 1.0
 MOVE_S = 10.0
 MAX_LAG = 10
-"""Maximum number of log entries by which a member may lag and still count as healthy."""
+"""Unused, but a released name."""
 HOST = "harness"
 """The client host name that the harness uses for its own requests."""
 
@@ -47,10 +48,10 @@ SETTINGS: tuple[Setting, ...] = (
 )
 
 
-class EtcdSystem(EtcdGuarantees, HomogeneousSystem, SingleLeaderSystem):
+class EtcdSystem(EtcdGuarantees, BundledServer, HomogeneousSystem, SingleLeaderSystem):
     """Adapter for etcd, registered as `etcd` in the `chaos.systems` entry point group."""
 
-    name = "etcd"
+    name = protocol_name = "etcd"
     client_module = "httptools"
     module = "chaos_harness.systems.etcd"
     other_client_modules = ("hpack", "google.protobuf")
@@ -97,10 +98,8 @@ class EtcdSystem(EtcdGuarantees, HomogeneousSystem, SingleLeaderSystem):
         """Return twice the election timeout, which is the most that a follower waits."""
         return 2 * int(config["election-timeout"])
 
-    async def is_healthy(self, cluster: Cluster) -> bool:
-        from .administration import is_cluster_healthy
-
-        return await is_cluster_healthy(cluster)
+    def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
+        return {"etcd.requests": "all"}
 
     async def read_digest(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> ReplicaDigest:
         from .administration import read_digest

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ...harness.adapters.external_system import POLL_S, ExternalSystem
+from ...harness.adapters.external_system import POLL_S
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster
 from ...harness.api.credentials import AUTH
@@ -14,8 +14,9 @@ from ...harness.api.errors import UserError
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
 from ...harness.api.topology import CLIENT_HOST_PREFIX, NodeInfo, Topology
+from ..clients.bundled import BundledServer
 from ..clients.sql.client import CAPABILITIES
-from . import GALERA_PORTS
+from . import DATABASE, GALERA_PORTS, USER
 from .events import RecoveredPosition, State
 from .settings import FLUSH, INNODB_SETTINGS, MARIADB, MARIADB_SETTINGS, MYSQL, describe_guarantees
 
@@ -24,9 +25,10 @@ BOOTSTRAP_AFTER_S = 20.0
 """How long a healed Galera cluster gets to form a primary component on its own."""
 
 
-class _InnoDbSystem(ExternalSystem):
+class _InnoDbSystem(BundledServer):
     """The part of the adapter that MySQL and MariaDB share. Clients are assigned to nodes round-robin."""
 
+    protocol_name = "mysql"
     client_module, extra = "aiomysql", "mysql"
     capabilities = CAPABILITIES
     sync_settings: Mapping[str, Value] = {FLUSH: 1}
@@ -35,11 +37,8 @@ class _InnoDbSystem(ExternalSystem):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         self.require_client_library()
 
-    async def is_healthy(self, cluster: Cluster) -> bool:
-        from .galera import describe_unhealthy_nodes, read_statuses
-
-        self.lacking = describe_unhealthy_nodes(await read_statuses(cluster))
-        return not self.lacking
+    def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
+        return {"sql.user": USER, "sql.password": cluster.credentials.password, "sql.database": DATABASE}
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         slot = host.removeprefix(CLIENT_HOST_PREFIX)
@@ -106,6 +105,12 @@ class MariaDbSystem(_InnoDbSystem):
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return cluster.members
 
+    async def check_installation(self, cluster: Cluster) -> str:
+        """Wait for state transfers, during which a donor may already serve clients."""
+        from .galera import describe_unhealthy_nodes, read_statuses
+
+        return describe_unhealthy_nodes(await read_statuses(cluster))
+
     async def recovered(self, cluster: Cluster) -> None:
         """Wait until the cluster is healthy. If it has no primary component for `BOOTSTRAP_AFTER_S`,
         bootstrap it from its most advanced node, as an operator must.
@@ -114,11 +119,8 @@ class MariaDbSystem(_InnoDbSystem):
 
         now = asyncio.get_running_loop().time
         last_quorum_s = now()
-        while True:
+        while not await self.is_healthy(cluster):
             statuses = await galera.read_statuses(cluster)
-            self.lacking = galera.describe_unhealthy_nodes(statuses)
-            if not self.lacking:
-                return
             if len(statuses) == 1 or galera.has_primary_component(statuses):
                 last_quorum_s = now()
             elif now() - last_quorum_s > BOOTSTRAP_AFTER_S and (

@@ -1,11 +1,7 @@
-"""Operator actions for PostgreSQL: the cluster health check, and promotion of a standby when the primary
-is dead.
-"""
+"""Promotes a standby of PostgreSQL when the primary is dead, as an operator would."""
 
 from __future__ import annotations
 
-import asyncio
-from contextlib import AsyncExitStack
 from typing import Any
 
 import asyncpg
@@ -14,6 +10,7 @@ from ...harness.api.cluster import Cluster, Evidence
 from ..clients.postgres import IS_STANDBY
 from . import PROMOTED
 from .connection import PROMOTE, connect
+from .system import PostgresSystem
 
 HOST = "harness"
 """The client host name that the harness uses for its own requests."""
@@ -21,32 +18,8 @@ ANSWER_S = 5.0
 
 
 async def is_cluster_healthy(cluster: Cluster) -> bool:
-    try:
-        async with asyncio.timeout(ANSWER_S), AsyncExitStack() as stack:
-            primaries: list[Any] = []
-            standbys: list[Any] = []
-            for node in cluster.topology.nodes:
-                connection = await _connect_to_node(cluster, node.name)
-                stack.callback(connection.terminate)
-                standby = await connection.fetchval(IS_STANDBY)
-                (standbys if standby else primaries).append(connection)
-            if len(primaries) != 1:
-                return False
-            written = await primaries[0].fetchval("SELECT pg_current_wal_lsn()::text")
-            return all([await _has_standby_caught_up(connection, written) for connection in standbys])
-    except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
-        return False
-
-
-async def _has_standby_caught_up(standby: Any, written: str) -> bool:
-    """Return True if the standby is streaming and has replayed the WAL up to position `written`."""
-    return bool(
-        await standby.fetchval(
-            "SELECT pg_last_wal_replay_lsn() >= $1::text::pg_lsn FROM pg_stat_wal_receiver "
-            "WHERE status = 'streaming'",
-            written,
-        )
-    )
+    """A released name for `PostgresSystem.is_healthy`."""
+    return await PostgresSystem().is_healthy(cluster)
 
 
 async def promote_standby(cluster: Cluster, node: str) -> Evidence:

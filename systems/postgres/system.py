@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.credentials import AUTH
@@ -17,6 +16,7 @@ from ...harness.api.system import Change, ClusterView
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.external import STATE
 from ...harness.nodes.faketime import SETTING as FAKETIME
+from ..clients.bundled import BundledServer
 from ..clients.sql.client import CAPABILITIES
 from . import GROUP, ROLE, STREAMING
 from .events import State
@@ -27,11 +27,12 @@ from .view import PostgresView
 PORT = 5432
 
 
-class PostgresSystem(ExternalSystem):
+class PostgresSystem(BundledServer):
     """Adapter for PostgreSQL, registered as `postgres` in the `chaos.systems` entry point group."""
 
-    name = "postgres"
+    name = protocol_name = "postgres"
     client_module = "asyncpg"
+    other_client_modules = ("pg8000",)
     module = "chaos_harness.systems.postgres"
     description = "PostgreSQL: one primary and an optional streaming standby (backends local and docker)"
     capabilities = CAPABILITIES
@@ -100,13 +101,10 @@ class PostgresSystem(ExternalSystem):
             raise ConnectionError(str(error)) from None
         return float(seconds)
 
-    async def is_healthy(self, cluster: Cluster) -> bool:
-        """Return True if all servers accept connections, exactly one is the primary, and the standby has
-        caught up with it.
-        """
-        from .administration import is_cluster_healthy
+    def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
+        from .connection import DATABASE, USER
 
-        return await is_cluster_healthy(cluster)
+        return {"sql.user": USER, "sql.password": cluster.credentials.password, "sql.database": DATABASE}
 
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None

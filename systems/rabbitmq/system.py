@@ -7,11 +7,13 @@ from typing import Any
 
 from ...harness.adapters.peer_membership import PeerMembershipSystem, VisiblePeers
 from ...harness.api import registry
+from ...harness.api.cluster import Cluster
 from ...harness.api.credentials import AUTH
 from ...harness.api.events import Leads
 from ...harness.api.settings import Scope, Value
 from ...harness.api.topology import NodeInfo
-from ..clients.amqp.system import CLIENT_SETTINGS, AmqpSystem
+from ..clients.amqp.system import CLIENT_SETTINGS, AmqpSystem, get_login
+from ..clients.bundled import BundledServer
 from .installation import (
     RABBITMQ,
     check_version_supports_settings,
@@ -33,7 +35,7 @@ SERVER_SETTINGS = (
 )
 
 
-class RabbitSystem(AmqpSystem, PeerMembershipSystem):
+class RabbitSystem(BundledServer, AmqpSystem, PeerMembershipSystem):
     """Adapter for RabbitMQ, registered as `rabbitmq` in the `chaos.systems` entry point group.
 
     With partition handling set to `ignore`, RabbitMQ expects the operator to restart nodes that stay
@@ -42,6 +44,7 @@ class RabbitSystem(AmqpSystem, PeerMembershipSystem):
     """
 
     name = "rabbitmq"
+    protocol_name = "amqp"
     module = "chaos_harness.systems.rabbitmq.node"
     description = "RabbitMQ with quorum, classic or mirrored queues (cannot be simulated)"
     programs: Mapping[str, str] = {"rabbitmq-server": "rabbitmq-server"}
@@ -60,6 +63,19 @@ class RabbitSystem(AmqpSystem, PeerMembershipSystem):
             check_version_supports_settings(
                 read_installed_rabbitmq_version(find_start_script(config)), config
             )
+
+    def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
+        user, password = get_login(cluster.credentials)
+        is_quorum = cluster.started_with(cluster.members[0]).config["rabbitmq.queue"] == "quorum"
+        return {
+            "amqp.user": user,
+            "amqp.password": password,
+            "amqp.queue": "quorum" if is_quorum else "default",
+        }
+
+    async def check_installation(self, cluster: Cluster) -> str:
+        """Wait for all nodes, because a queue gets replicas only on those that have joined."""
+        return "" if await PeerMembershipSystem.is_healthy(self, cluster) else "not all nodes see each other"
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         return {"leader": ("q0",)}

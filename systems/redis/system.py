@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from ...harness.adapters.external_system import POLL_S, ExternalSystem
+from ...harness.adapters.external_system import POLL_S
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster, Evidence
@@ -21,6 +21,7 @@ from ...harness.api.system import Change, ClusterView
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.external import STATE
 from ...harness.nodes.faketime import SETTING as FAKETIME
+from ..clients.bundled import BundledServer
 from ..clients.redis.settings import CLIENT_SETTINGS
 from . import SENTINEL, SERVER, SERVICE
 from .distribution import REDIS
@@ -81,10 +82,11 @@ SETTINGS: tuple[Setting, ...] = (
 )
 
 
-class RedisSystem(ExternalSystem):
+class RedisSystem(BundledServer):
     """Adapter for Redis, registered as `redis` in the `chaos.systems` entry point group."""
 
-    name = "redis"
+    name = protocol_name = "redis"
+    helper_role = SENTINEL
     client_module = "hiredis"
     module = "chaos_harness.systems.redis"
     description = (
@@ -129,39 +131,28 @@ class RedisSystem(ExternalSystem):
     def view(self, topology: Topology) -> ClusterView:
         return RedisView(topology)
 
-    async def is_healthy(self, cluster: Cluster) -> bool:
-        """Return True if all Sentinels agree on the primary and know all nodes, and all other servers
-        replicate from that primary.
-        """
+    def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
+        return {"redis.password": cluster.credentials.password}
+
+    async def check_installation(self, cluster: Cluster) -> str:
+        """Check that each Sentinel knows all nodes and the primary, without which no failover begins."""
         from ..clients.redis.roles import PRIMARY, parse_role
         from .client import find_node_by_address
 
-        query_node = partial(_query_node, cluster)
-
-        servers = [node.name for node in cluster.topology.with_role(SERVER)]
-        sentinels = [node.name for node in cluster.topology.with_role(SENTINEL)]
+        servers, sentinels = map(cluster.topology.with_role, (SERVER, SENTINEL))
         try:
-            named = []
             for sentinel in sentinels:
-                host, port = await query_node(sentinel, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", SERVICE)
-                named.append(find_node_by_address(cluster, host, int(port)))
-                others = await query_node(sentinel, "SENTINEL", "SENTINELS", SERVICE)
-                replicas = await query_node(sentinel, "SENTINEL", "REPLICAS", SERVICE)
+                query = partial(_query_node, cluster, sentinel.name, "SENTINEL")
+                others, replicas = await query("SENTINELS", SERVICE), await query("REPLICAS", SERVICE)
                 if len(others) < len(sentinels) - 1 or len(replicas) < len(servers) - 1:
-                    return False
-            if len(dict.fromkeys(named)) != 1 or named[0] is None:
-                return False
-            for server in servers:
-                role = parse_role(await query_node(server, "ROLE"))
-                if (server == named[0]) != (role.name == PRIMARY):
-                    return False
-                if role.name != PRIMARY and (
-                    role.link != "connected" or find_node_by_address(cluster, *role.primary) != named[0]
-                ):
-                    return False
-        except (DefiniteFailure, OSError):
-            return False
-        return True
+                    return f"{sentinel.name} does not know all nodes"
+                host, port = await query("GET-MASTER-ADDR-BY-NAME", SERVICE)
+                named = find_node_by_address(cluster, host, int(port))
+                if named is None or parse_role(await _query_node(cluster, named, "ROLE")).name != PRIMARY:
+                    return f"{sentinel.name} does not know the primary"
+        except (DefiniteFailure, OSError) as error:
+            return str(error) or "no response"
+        return ""
 
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None

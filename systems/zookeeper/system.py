@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...harness.adapters.single_leader import Role, SingleLeaderSystem
-from ...harness.api.cluster import Cluster
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.settings import Scope, Value
 from ...harness.api.topology import NodeInfo
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
 from ...harness.nodes.server_options import ENVIRONMENT
+from ..clients.bundled import BundledServer
 from ..clients.zookeeper.system import CLIENT_SETTINGS, KeeperSystem
 
 server = Scope("server")
@@ -47,10 +47,10 @@ class State(Role, tag="state"):
     group = "zookeeper"
 
 
-class ZooKeeperSystem(KeeperSystem, SingleLeaderSystem):
+class ZooKeeperSystem(BundledServer, KeeperSystem, SingleLeaderSystem):
     """Adapter for ZooKeeper, registered as `zookeeper` in the `chaos.systems` entry point group."""
 
-    name = "zookeeper"
+    name = protocol_name = "zookeeper"
     module = "chaos_harness.systems.zookeeper.node"
     description = "Apache ZooKeeper: linearizable writes, reads from any server (cannot be simulated)"
     programs = JAVA
@@ -73,17 +73,3 @@ class ZooKeeperSystem(KeeperSystem, SingleLeaderSystem):
 
     def estimate_failover_ms(self, config: Mapping[str, Any]) -> int:
         return int(config["tickTime"] * config["syncLimit"]) + ELECTION_MS
-
-    async def is_healthy(self, cluster: Cluster) -> bool:
-        """Return True if the current process of every server reports that it leads, follows or is
-        standalone.
-        """
-        roles = {event.node: event.fields.get("role") for event in cluster.events}
-        # Until a restarted server has reported anything, its latest role is that of its previous process.
-        processes = {e.node: e.fields["incarnation"] for e in cluster.events if "incarnation" in e.fields}
-        return all(
-            roles.get(node) in ("leader", "follower", "standalone")
-            and cluster.running(node)
-            and processes.get(node) == cluster.started_with(node).incarnation
-            for node in cluster.members
-        )

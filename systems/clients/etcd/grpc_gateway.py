@@ -10,10 +10,6 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict, ParseDict
 from google.protobuf.message import DecodeError
-from grpclib.client import Channel
-from grpclib.const import Cardinality
-from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
-from h2.exceptions import H2Error
 
 from ....harness.api.client_reports import report_reply
 from ....harness.api.node import Address
@@ -53,6 +49,12 @@ class GrpcGateway:
 
     async def stream(self, method: str, *requests: Any) -> AsyncGenerator[Any, None]:
         """Send the requests on a new connection, and yield the responses. Only the first has a timeout."""
+        # A plain installation lacks these packages, and checks the health of the bundled etcd without them.
+        from grpclib.client import Channel
+        from grpclib.const import Cardinality
+        from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
+        from h2.exceptions import H2Error
+
         service, name = METHODS[method]
         types = MESSAGES[f"{name}Request"], MESSAGES[f"{name}Response"]
         try:

@@ -19,7 +19,7 @@ from .client import CLIENTS
 from .connection import ErrorReply, RedisConnection
 from .roles import CONNECTING, FOLLOWER, PRIMARY
 from .routing import Routing
-from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, TRUST_REDIRECTS
+from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, PASSWORD, TRUST_REDIRECTS
 
 FOLLOWER_HINT = f"if healthy followers reply so, put a part of the reply in {FOLLOWER_ERROR.name}"
 
@@ -28,7 +28,7 @@ class RedisProtocol(StoreProtocol):
     capabilities = frozenset(CLIENTS)
     port = 6379
     followers_reject_writes = True
-    settings = (*CLIENT_SETTINGS, TRUST_REDIRECTS, FOLLOWER_ERROR)
+    settings = (*CLIENT_SETTINGS, PASSWORD, TRUST_REDIRECTS, FOLLOWER_ERROR)
     replica_reads: Mapping[str, Any] = {"redis.reads": "any"}
 
     def __init__(self) -> None:
@@ -44,7 +44,9 @@ class RedisProtocol(StoreProtocol):
 
     async def _read_role(self, address: Address, config: Mapping[str, Any], *, has_peers: bool) -> str:
         """Return the role that the node states. Without one, it leads unless it rejects a read or a write."""
-        connection = RedisConnection(address, config["redis.timeout.ms"] / 1000, rejections=())
+        connection = RedisConnection(
+            address, config["redis.timeout.ms"] / 1000, config[PASSWORD.name], rejections=()
+        )
         follower_error = config[FOLLOWER_ERROR.name]
         try:
             role = await self._routing.roles.read(connection)

@@ -57,7 +57,7 @@ class RedisConnection:
 
     async def call(self, *words: str | bytes | int, greet: bool = True) -> Any:
         """Run a command. Raise `DefiniteFailure` if it was not executed, or `ConnectionError` if the
-        outcome is unknown. Without `greet`, a new connection sends neither PING nor AUTH first.
+        outcome is unknown. Without `greet`, a new connection sends no PING first.
         """
         protocol = self._protocol
         if protocol is None or protocol.closed:
@@ -78,7 +78,7 @@ class RedisConnection:
                 _, protocol = await asyncio.get_running_loop().create_connection(
                     lambda: _RedisProtocol(self._timeout_s), *self._address
                 )
-            if not greet:
+            if not greet and self._greeting[0] != "AUTH":
                 return protocol
             try:
                 # A proxy accepts connections even if the server is unreachable. Without this round trip,

@@ -24,7 +24,7 @@ from .commands import Commands
 from .connection import ErrorReply, RedisConnection
 from .replies import REDIRECTS, REJECTIONS, CommandError, prepare, send, write
 from .roles import FOLLOWER, RoleReader
-from .settings import TRUST_REDIRECTS
+from .settings import PASSWORD, TRUST_REDIRECTS
 
 Operation = Callable[[RedisConnection], Awaitable[Any]]
 MAX_REDIRECTS = 3
@@ -62,6 +62,7 @@ class DirectClient(Commands):
         self._host = host
         self._routing = routing
         self._timeout_s = config["redis.timeout.ms"] / 1000
+        self._password = config[PASSWORD.name]
         self._reads_anywhere = config["redis.reads"] == "any"
         self._trusts_redirects = config[TRUST_REDIRECTS.name]
         self._own = client_host_number(host) + routing.skipped[host]
@@ -199,7 +200,9 @@ class DirectClient(Commands):
         self.node = node
         if node not in self._connections:
             address = self._cluster.address(node, client=self._host)
-            self._connections[node] = RedisConnection(address, self._timeout_s, rejections=REJECTIONS)
+            self._connections[node] = RedisConnection(
+                address, self._timeout_s, self._password, rejections=REJECTIONS
+            )
         return self._connections[node]
 
     async def close(self) -> None:

@@ -1,0 +1,57 @@
+"""The base class of bundled servers that have a protocol, whose health check is that of users' adapters."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Mapping
+from typing import Any, ClassVar, NamedTuple
+
+from ...harness.adapters.external_system import ExternalSystem
+from ...harness.api import registry
+from ...harness.api.blame import fill_default_settings
+from ...harness.api.cluster import Cluster
+from ...harness.api.pinning import restrict_cluster
+from ...harness.api.wire_protocol import WireProtocol
+
+_ADAPTER_HINT = re.compile(r" \((if|the login) [^()]*\)")
+"""The advice in a protocol's messages, which names keys and settings that only adapter files have."""
+
+
+class _Probe(NamedTuple):
+    cluster: Cluster
+    protocol: WireProtocol
+    lock: asyncio.Lock
+    """Concurrent checks would overwrite each other's values."""
+
+
+class BundledServer(ExternalSystem):
+    protocol_name: ClassVar[str]
+    helper_role: ClassVar[str] = ""
+    """The role of the nodes that hold no data."""
+    _probe: _Probe | None = None
+
+    def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
+        """Return the settings with which the protocol's clients reach this installation."""
+        return {}
+
+    async def check_installation(self, cluster: Cluster) -> str:
+        """Return what the cluster lacks that no client can see, or an empty string."""
+        return ""
+
+    async def is_healthy(self, cluster: Cluster) -> bool:
+        self.lacking = await self.check_installation(cluster) or await self._check_protocol(cluster)
+        return not self.lacking
+
+    async def _check_protocol(self, cluster: Cluster) -> str:
+        if self._probe is None or self._probe.cluster is not cluster:
+            self._probe = _Probe(cluster, registry.load("protocols", self.protocol_name), asyncio.Lock())
+        _, protocol, lock = self._probe
+        config = fill_default_settings(protocol, self.get_protocol_settings(cluster))
+        async with lock:
+            servers = [
+                name for name in cluster.members if cluster.topology.get_node(name).role != self.helper_role
+            ]
+            return _ADAPTER_HINT.sub(
+                "", await protocol.check_health(restrict_cluster(cluster, servers), config)
+            )
