@@ -72,7 +72,12 @@ class DeliveryChecker(Checker):
         "and exactly once by a sink database"
     )
     anomalies: Mapping[str, str] = get_anomaly_descriptions(
-        "consume-lost", "consume-duplicate", "offset-regression", "phantom-read", "consumer-stuck"
+        "consume-lost",
+        "consume-duplicate",
+        "offset-regression",
+        "phantom-offset",
+        "phantom-read",
+        "consumer-stuck",
     )
     operations = OPERATIONS
 
@@ -95,7 +100,8 @@ class DeliveryChecker(Checker):
             doubts += [] if doubt is None else [doubt]
             for name in ("consume-lost", "consume-duplicate"):
                 out_of[name, processor.name] = len(processor.given) + len(missing), "records"
-        found += find_offset_regressions(history.operations) + find_forgotten_groups(history.operations)
+        found += find_offset_regressions(history.operations, seen)
+        found += find_forgotten_groups(history.operations, seen)
         for name, polls in _group_polls(history.operations).items():
             found += find_stuck_consumers(seen, context, polls, seen.partitions, name=name, rebalances=False)
         if not any(processor.given for processor in processors) and not found:

@@ -14,6 +14,7 @@ from ..harness.api.formatting import format_percentage
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
 from ..harness.api.results import Anomaly
+from ..harness.api.symptoms import SECONDARY, drop_symptoms
 from ..harness.histories.fault_intervals import Outage
 from ..harness.histories.timeline import (
     RankedEntry,
@@ -30,7 +31,7 @@ class AnomalyInstance(msgspec.Struct, frozen=True, kw_only=True):
     """One proven instance of an anomaly.
 
     `ops` holds history indices, starting with the write if there is one. `cause` is set only if the cause is
-    proven too.
+    proven too. `detail` has the key `SECONDARY` if the anomaly is a secondary one.
     """
 
     name: str
@@ -81,6 +82,7 @@ def group_findings_into_anomalies(
     # An instance that retention or a wrong clock explains must not stand for others that it does not.
     for finding in sorted(findings, key=lambda finding: _EXPIRY_RANKS.get(finding.cause, 0)):
         groups.setdefault((finding.name, finding.partition), []).append(finding)
+    groups = {key: [f for f in group if SECONDARY not in f.detail] or group for key, group in groups.items()}
     by_index = history.get_events(index for group in groups.values() for index in group[0].ops)
     anomalies: list[Anomaly] = []
     proven_at: list[int | None] = []
@@ -91,6 +93,7 @@ def group_findings_into_anomalies(
         proven_at.append(find_proof_time(first, ops))
         whole = out_of(first)
         instances = msgspec.json.decode(msgspec.json.encode(group[:MAX_INSTANCES]))
+        rank = {SECONDARY: True} if SECONDARY in first.detail else {}
         anomalies.append(
             Anomaly(
                 name=name,
@@ -103,11 +106,11 @@ def group_findings_into_anomalies(
                 story=build_short_timeline(explanation.beats),
                 allowed=name in allowed,
                 cause=first.cause,
-                data={**explanation.data, "instances": instances},
+                data={**explanation.data, **rank, "instances": instances},
                 writes=_list_lost_writes(name, group),
             )
         )
-    return assign_blame_to_anomalies(anomalies, history, context, proven_at)
+    return drop_symptoms(assign_blame_to_anomalies(anomalies, history, context, proven_at))
 
 
 def _list_lost_writes(name: str, group: Sequence[AnomalyInstance]) -> tuple[int, ...] | msgspec.UnsetType:

@@ -18,6 +18,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
 from ..harness.api.results import NO_FINAL_READ, Result, StepKind, TimelineEntry, Verdict
+from ..harness.api.symptoms import SECONDARY
 from ..harness.histories.fault_intervals import find_fault_intervals
 from ..harness.histories.timeline import RankedEntry, mark_violation
 from .findings import AnomalyInstance, Explanation, group_findings_into_anomalies
@@ -27,7 +28,7 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     """One proven instance of an anomaly.
 
     `operations` are the operations that contradict each other, and `sentence` describes them without a full
-    stop. `cause` is set only if the cause is proven too.
+    stop. `cause` is set only if the cause is proven too. `harness.api.symptoms` explains `is_secondary`.
     """
 
     name: str
@@ -36,6 +37,7 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     operations: tuple[Operation, ...]
     value: Any = None
     cause: Cause | None = None
+    is_secondary: bool = False
 
 
 def result_from_violations(
@@ -99,6 +101,7 @@ def _convert_violation_to_finding(violation: Violation) -> AnomalyInstance:
             )
         ),
         value=violation.value,
+        detail={SECONDARY: True} if violation.is_secondary else {},
         cause=violation.cause,
     )
 

@@ -8,13 +8,14 @@ from typing import Any
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
-from ...harness.api.results import Anomaly, Result, Verdict
+from ...harness.api.results import Result, Verdict
+from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..log.observations import Observations, collect_observations
 from ..log.operations import OPERATIONS
 from ..log.retention import Retention
 from ..stuck_consumers import find_stuck_consumers
-from ..violations import result_from_violations
+from ..violations import Violation, result_from_violations
 from .contributions import (
     count_open_transactions,
     count_unprocessed_inputs,
@@ -23,14 +24,20 @@ from .contributions import (
     find_skipped_inputs,
 )
 from .explain import explain_findings
-from .offsets import find_offset_regressions
+from .offsets import find_offset_regressions, find_other_wrong_fetches
 from .outputs import Outputs, collect_output_records
 from .transactions import find_dirty_reads, find_partly_visible_transactions
 from .transfers import Transfers, collect_transfers, get_topic_of_partition
 
 ANOMALIES: Mapping[str, str] = {
     **get_anomaly_descriptions(
-        "eos-loss", "eos-duplicate", "torn-txn", "phantom-read", "offset-regression", "consumer-stuck"
+        "eos-loss",
+        "eos-duplicate",
+        "torn-txn",
+        "phantom-read",
+        "offset-regression",
+        "phantom-offset",
+        "consumer-stuck",
     ),
     "aborted-read": "an output of a transaction that was aborted or abandoned was read (G1a)",
 }
@@ -50,7 +57,11 @@ class ExactlyOnceChecker(Checker):
         outputs = collect_output_records(seen, transfers)
         findings = find_anomalies(seen, transfers, outputs, Retention(history, context.config, seen))
         anomalies = explain_findings(seen, transfers, outputs, findings, context)
-        anomalies += _find_stuck_pipelines(seen, transfers, context)
+        if more := _find_stuck_pipelines(seen, transfers, context) + find_other_wrong_fetches(
+            seen, transfers
+        ):
+            result = result_from_violations("", history, context, more, doubt=None, measures={})
+            anomalies = drop_symptoms(anomalies + result.anomalies)
         reason = None if anomalies else find_inconclusive_reason(seen, transfers, outputs)
         verdict = Verdict.INVALID if anomalies else Verdict.VALID if reason is None else Verdict.UNKNOWN
         return Result(
@@ -79,16 +90,11 @@ def find_anomalies(
     ]
 
 
-def _find_stuck_pipelines(
-    seen: Observations, transfers: Transfers, context: CheckContext
-) -> tuple[Anomaly, ...]:
+def _find_stuck_pipelines(seen: Observations, transfers: Transfers, context: CheckContext) -> list[Violation]:
     polls = [operation for operation in seen.operations if operation.f == "transfer"]
     inputs = [name for name in seen.partitions if get_topic_of_partition(name) == transfers.input_topic]
     rebalances = context.config.get("eos.assignment") == "subscribe"
-    stuck = find_stuck_consumers(seen, context, polls, inputs, rebalances=rebalances)
-    if not stuck:
-        return ()
-    return result_from_violations("", seen.history, context, stuck, doubt=None, measures={}).anomalies
+    return find_stuck_consumers(seen, context, polls, inputs, rebalances=rebalances)
 
 
 def find_inconclusive_reason(seen: Observations, transfers: Transfers, outputs: Outputs) -> str | None:

@@ -4,6 +4,7 @@ transactions.
 
 from __future__ import annotations
 
+from ...harness.api.symptoms import SECONDARY
 from ..findings import AnomalyInstance
 from ..log.observations import Observations
 from ..log.operations import is_abandoned
@@ -65,7 +66,7 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
 
     An output of a transaction whose abort was acknowledged, or that never requested a commit, is an
     `aborted-read` (G1a). An output of an unknown or empty transaction, or of an input that was never sent, is
-    a `phantom-read`.
+    a `phantom-read`. So is one that was read before its transaction began.
     """
     findings: list[AnomalyInstance] = []
     found: set[tuple[str, str]] = set()
@@ -77,10 +78,13 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
             found.add((name, str(value)))
             output = parse_output_record(value)
             wrong, why = _classify_unexpected(seen, transfers, output)
-            if wrong is None:
-                continue
             transaction = None if output is None else transfers.transactions.get(output.txn)
             written = () if transaction is None else seen.history_indices_of_operation(transaction.operation)
+            rank = {}
+            if wrong is None:
+                if written[0] < seen.history_index_of_completion(operation):
+                    continue
+                wrong, why, rank = "phantom-read", "its transaction had not begun", {SECONDARY: True}
             findings.append(
                 AnomalyInstance(
                     name=wrong,
@@ -88,7 +92,7 @@ def find_dirty_reads(seen: Observations, transfers: Transfers, outputs: Outputs)
                     ops=(*written, *seen.history_indices_of_operation(operation)),
                     value=value,
                     offset=offset,
-                    detail={"why": why, "txn": None if output is None else output.txn},
+                    detail={"why": why, "txn": None if output is None else output.txn, **rank},
                 )
             )
     return findings

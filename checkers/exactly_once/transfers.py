@@ -69,6 +69,11 @@ class Transaction:
     outputs: int = 0
     """The number of outputs that the client reported; 0 if it died before reporting any."""
 
+    @property
+    def next_offsets(self) -> dict[str, int]:
+        """The offsets that the transaction commits."""
+        return dict(sorted((partition, offset + 1) for partition, offset, _ in self.inputs))
+
 
 @dataclass(slots=True)
 class Commit:
@@ -147,7 +152,7 @@ def _record_transfer(
                 position,
                 operation.invoke.index,
                 completion.index,
-                _next_offsets(transaction),
+                transaction.next_offsets,
             )
         )
 
@@ -158,13 +163,6 @@ def _committed_separately(operation: Operation) -> bool:
     """
     extra = {} if operation.completion is None else operation.completion.extra
     return "crashed" not in extra and "error_after" not in extra
-
-
-def _next_offsets(transaction: Transaction) -> dict[str, int]:
-    offsets: dict[str, int] = {}
-    for partition, offset, _ in transaction.inputs:
-        offsets[partition] = max(offset + 1, offsets.get(partition, 0))
-    return offsets
 
 
 def _record_final_offset_fetch(found: Transfers, position: int, operation: Operation) -> None:

@@ -59,6 +59,7 @@ class GroupChecker(Checker):
         "consume-lost",
         "consume-duplicate",
         "offset-regression",
+        "phantom-offset",
         "dual-ownership",
         "poll-skip",
         "nonmonotonic-poll",
@@ -79,19 +80,31 @@ class GroupChecker(Checker):
             seen, context, polls, seen.partitions, rebalances=True
         )
         restarts = count_restarts(every, history) if context.has_adapter else {}
+        is_transactional = policy in EXACTLY_ONCE_POLICIES
+        # With KIP-848, each member has its own epoch. Not every library sends a generation in a transaction.
+        has_generations = context.config.get("group.protocol") != "consumer" and not is_transactional
+        lives = split_at_deletions(every, history)
         found = [
             *missing,
             *find_records_processed_twice(
                 every, effects, None if policy in EXACTLY_ONCE_POLICIES else Cause.AT_LEAST_ONCE
             ),
             *find_unsent_records(effects, seen),
-            *find_offset_regressions(every, collect_final_offsets(history.operations)),
+            *find_offset_regressions(
+                every,
+                collect_final_offsets(history.operations),
+                seen,
+                is_transactional=is_transactional,
+                has_generations=has_generations and len(lives) == 1 and not any(restarts.values()),
+            ),
+            *(each for life in lives for each in find_double_owners(life, restarts)),
             *(
                 each
-                for life in split_at_deletions(every, history)
-                for each in find_double_owners(life, restarts)
+                for life in lives
+                for each in find_stale_generation_commits(
+                    life, restarts, history if has_generations else None
+                )
             ),
-            *find_stale_generation_commits(every, restarts),
             *find_unfenced_commits(every),
             *(
                 find_zombie_processing(every, effects)

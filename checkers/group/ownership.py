@@ -1,7 +1,7 @@
 """Detection of `dual-ownership`: the group coordinator let two members own a partition at once.
 
 Either two members were assigned the partition in the same generation, or a commit from an older generation
-was accepted after a commit from a newer generation had been acknowledged. A static member's successor
+was accepted after a newer generation had taken the partition over. A static member's successor
 replaces it within the same generation; the predecessor is then fenced and its commits must be rejected.
 
 An evicted member that keeps processing for a while is not a violation, because it owns nothing. It is a
@@ -19,11 +19,13 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.formatting import format_seconds
 from ...harness.api.history.history import History
 from ...harness.api.wall_time import find_absences
+from ..real_time import RunningMax, get_end_index, locate_request
 from ..violations import Violation, deduplicate_operations
 from .turns import (
     Commit,
@@ -92,47 +94,73 @@ def find_double_owners(turns: Sequence[Turn], restarts: Mapping[str, int] = {}) 
     return found
 
 
-def find_stale_generation_commits(turns: Sequence[Turn], restarts: Mapping[str, int] = {}) -> list[Violation]:
-    """Find offset commits that were wrongly accepted from an old consumer group generation, after a newer
-    generation had already committed.
+class _Claim(NamedTuple):
+    """The evidence that a member owned a partition in a generation: a commit, or else its assignment."""
+
+    turn: Turn
+    generation: int
+    commit: Commit | None = None
+
+
+def find_stale_generation_commits(
+    turns: Sequence[Turn], restarts: Mapping[str, int] = {}, history: History | None = None
+) -> list[Violation]:
+    """Find offset commits that were accepted although a newer generation had already committed.
+
+    With `history`, it is enough that a newer generation had assigned the partition to another member by the
+    time at which the commit was requested.
     """
-    since = _last_reset_poll(turns)
-    by_partition: dict[tuple[str, int], list[Commit]] = {}
-    for turn in turns:
-        for commit in turn.commits:
-            counts = commit.generation >= 0 and turn.operation.invoke.index >= since
-            if commit.outcome == "ok" and counts:
-                restart = restarts.get(turn.member, 0)
-                if restart and commit.generation > turn.generation:
-                    # The member rejoined after this commit, but within the same turn.
-                    restart -= 1
-                by_partition.setdefault((commit.partition, restart), []).append(commit)
     found: list[Violation] = []
-    for (partition, _), commits in sorted(by_partition.items()):
-        done = sorted(commits, key=_completion_index)
-        place = 0
-        youngest: Commit | None = None
-        for commit in sorted(commits, key=lambda c: c.operation.invoke.index):
-            while place < len(done) and _completion_index(done[place]) < commit.operation.invoke.index:
-                if youngest is None or done[place].generation > youngest.generation:
-                    youngest = done[place]
-                place += 1
-            if youngest is not None and commit.generation < youngest.generation:
-                found.append(
-                    Violation(
-                        name="dual-ownership",
-                        where=partition,
-                        sentence=(
-                            f"process {commit.operation.process} committed offset "
-                            f"{commit.offset} as a member of generation {commit.generation}, "
-                            f"although process {youngest.operation.process} had committed {youngest.offset} "
-                            f"in generation {youngest.generation} before"
-                        ),
-                        operations=(youngest.operation, commit.operation),
-                        value=commit.offset,
-                    )
-                )
+    for _, claims in sorted(_collect_claims(turns, restarts).items()):
+        ranked = [(get_end_index(each.turn.operation), each.generation, each) for each in claims]
+        commits = RunningMax((index, rank, each) for index, rank, each in ranked if each.commit)
+        owners = RunningMax(ranked)
+        for turn, generation, commit in claims:
+            if commit is None:
+                continue
+            newer = commits.before(turn.operation.invoke.index)
+            if newer and newer.generation > generation:
+                found.append(_report_stale_commit(commit, newer, is_secondary=False))
+            elif history is not None:
+                newer = owners.before(locate_request(history, turn.operation, commit.time_ns))
+                if newer and newer.generation > generation and newer.turn.process != turn.process:
+                    found.append(_report_stale_commit(commit, newer, is_secondary=True))
     return found
+
+
+def _collect_claims(
+    turns: Sequence[Turn], restarts: Mapping[str, int]
+) -> dict[tuple[str, int], list[_Claim]]:
+    """Group the claims whose generations can be compared: by partition and by the number of restarts."""
+    since = _last_reset_poll(turns)
+    former = {turn.member for turn in turns if get_end_index(turn.operation) < since}
+    claims: dict[tuple[str, int], list[_Claim]] = {}
+    for turn in (each for each in turns if each.operation.invoke.index >= since):
+        restart = restarts.get(turn.member, 0)
+        for partition in turn.assigned if turn.member not in former else ():
+            claims.setdefault((partition, restart), []).append(_Claim(turn, turn.generation))
+        for commit in turn.commits:
+            if commit.outcome == "ok" and commit.generation >= 0:
+                # The member may have rejoined after this commit, but within the same turn.
+                own = restart - 1 if restart and commit.generation > turn.generation else restart
+                claims.setdefault((commit.partition, own), []).append(_Claim(turn, commit.generation, commit))
+    return claims
+
+
+def _report_stale_commit(commit: Commit, newer: _Claim, *, is_secondary: bool) -> Violation:
+    did = f"committed {newer.commit.offset}" if newer.commit else "been assigned the partition"
+    return Violation(
+        name="dual-ownership",
+        where=commit.partition,
+        sentence=(
+            f"process {commit.operation.process} committed offset {commit.offset} as a member of generation "
+            f"{commit.generation}, although process {newer.turn.process} had {did} in generation "
+            f"{newer.generation} before"
+        ),
+        operations=(newer.turn.operation, commit.operation),
+        value=commit.offset,
+        is_secondary=is_secondary,
+    )
 
 
 def find_unfenced_commits(turns: Sequence[Turn]) -> list[Violation]:

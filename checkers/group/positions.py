@@ -9,7 +9,10 @@ See docs/developers/rules.md, judging 5.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
+
+import msgspec
 
 from ...harness.api.history.ops import Operation, Process
 from ..log.observations import Observations, format_value
@@ -33,10 +36,12 @@ def _find_member_jumps(
 ) -> list[Violation]:
     found: list[Violation] = []
     stands: dict[str, tuple[int, Operation]] = {}
+    rewound: set[str] = set()  # Where the member may reread the records that it could not commit.
     for turn in turns:
         stands = {p: at for p, at in stands.items() if p in turn.assigned}
         for resumed in turn.resumed:
             stands[resumed.partition] = resumed.position, turn.operation
+            rewound.discard(resumed.partition)
         if turn.operation.outcome != "ok" or turn.operation.completion is None:
             stands = {}
             continue
@@ -46,16 +51,16 @@ def _find_member_jumps(
         for partition, polled in by_partition.items():
             if partition in stands:
                 position, before = stands[partition]
-                found += _check_continuity(
+                position = min(position, polled[0]) if partition in rewound else position
+                jumps = _check_continuity(
                     seen, offsets.get(partition, ()), partition, position, polled, before, turn
                 )
+                found += [msgspec.structs.replace(each, is_secondary=partition in rewound) for each in jumps]
+            rewound.discard(partition)
             stands[partition] = polled[-1] + 1, turn.operation
         if turn.operation.completion.extra.get("rebalanced"):
             stands = {}
-        for commit in turn.commits:
-            if commit.outcome != "ok":
-                # The member may have rewound to reread the records that it could not commit.
-                stands.pop(commit.partition, None)
+        rewound.update(commit.partition for commit in turn.commits if commit.outcome != "ok")
     return found
 
 
@@ -85,7 +90,9 @@ def _check_continuity(
             )
         ]
     final = seen.partitions[partition].final if partition in seen.partitions else None
-    skipped = [o for o in known if position <= o < polled[-1] and o not in got]
+    skipped = [
+        o for o in known[bisect_left(known, position) : bisect_left(known, polled[-1])] if o not in got
+    ]
     if final is None or not skipped:
         return []
     return [

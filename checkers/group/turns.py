@@ -5,6 +5,7 @@ records.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain, repeat
 from typing import Any
 
 import msgspec
@@ -23,6 +24,8 @@ class Commit(msgspec.Struct, frozen=True):
     generation: int
     outcome: str
     operation: Operation
+    time_ns: int | None = None
+    """When the commit was requested, if that was recorded."""
 
 
 class ResumePoint(msgspec.Struct, frozen=True):
@@ -146,6 +149,8 @@ def _parse_poll_cycle(operation: Operation) -> Turn:
     completion = operation.completion
     extra: dict[str, Any] = {} if completion is None else completion.extra
     value = (None if completion is None else completion.value) or ()
+    unanswered = ((commit, None) for commit in extra.get("unanswered_commits", ()))
+    times = chain(extra.get("commit_times_ns", ()), repeat(None))
     return Turn(
         operation=operation,
         member=str(extra.get("member", "")),
@@ -153,8 +158,8 @@ def _parse_poll_cycle(operation: Operation) -> Turn:
         assigned=tuple(str(p) for p in extra.get("assigned", ())),
         records=tuple((str(p), int(offset), to_hashable(v)) for p, offset, v in value),
         commits=tuple(
-            Commit(str(p), int(offset), int(commit["generation"]), str(commit["outcome"]), operation)
-            for commit in (*extra.get("unanswered_commits", ()), *extra.get("commits", ()))
+            Commit(str(p), int(offset), int(commit["generation"]), str(commit["outcome"]), operation, at)
+            for commit, at in (*unanswered, *zip(extra.get("commits", ()), times, strict=False))
             for p, offset in commit["offsets"]
         ),
         resumed=tuple(

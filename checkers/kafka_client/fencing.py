@@ -7,24 +7,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+import msgspec
+
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
 from ...harness.api.results import Result
-from ..violations import Violation, result_from_violations
+from ..log.fencing import find_unfenced_commits
+from ..log.observations import collect_observations
+from ..violations import result_from_violations
 
 
 class _Transaction(NamedTuple):
     invocation: Op
     completion: Op
-
-
-class _Zombie(NamedTuple):
-    """The completions of a stalled transaction, and of the transaction that replaced it."""
-
-    stalled: Op
-    successor: Op
 
 
 class FencingChecker(Checker):
@@ -35,20 +32,10 @@ class FencingChecker(Checker):
         timeout_ms = float(context.config.get("transaction.timeout.ms", 10_000))
         if context.config.get("eos.assignment") == "subscribe":
             return _check_expelled_members(history, context, timeout_ms)
-        zombies = _find_zombies(history.ops, timeout_ms)
-        operations = {o.completion.index: o for o in history.operations if o.completion}
-        found = [
-            Violation(
-                name="unfenced-commit",
-                where=f"pipeline {zombie.key}",
-                sentence=(
-                    f"process {zombie.process} committed after its successor, process {successor.process}"
-                ),
-                operations=(operations[zombie.index], operations[successor.index]),
-            )
-            for zombie, successor in zombies
-            if zombie.type == "ok"
-        ]
+        zombies = list_zombies(history.ops, timeout_ms)
+        # The checker `log` applies the same rule, but reports it only if nothing else shows the damage.
+        unfenced = find_unfenced_commits(collect_observations(history), starts_lazily=True)
+        found = [msgspec.structs.replace(each, is_secondary=False) for each in unfenced]
         doubt = None if zombies else "no stalled transaction was replaced in time, so none had to be fenced"
         return result_from_violations(
             "fencing", history, context, found, doubt=doubt, measures={"zombies": len(zombies)}
@@ -78,10 +65,6 @@ def list_zombies(operations: Iterable[Op], timeout_ms: float) -> list[Op]:
     A stall beyond the transaction timeout does not count, because the coordinator aborts such a
     transaction anyway.
     """
-    return [zombie.stalled for zombie in _find_zombies(operations, timeout_ms)]
-
-
-def _find_zombies(operations: Iterable[Op], timeout_ms: float) -> list[_Zombie]:
     invocations: dict[object, Op] = {}
     # An instance starts during its first transaction. If that is slow, it may rightly fence its own
     # successor.
@@ -96,10 +79,8 @@ def _find_zombies(operations: Iterable[Op], timeout_ms: float) -> list[_Zombie]:
             continue
         invocation = invocations[op.process]
         instance = invocation.key, invocation.extra["claim"]
-        if instance in started and _has_writes(op):
-            successors = _list_successors(invocation, commits, timeout_ms)
-            if successors:
-                zombies.append(_Zombie(stalled=op, successor=successors[0]))
+        if instance in started and _has_writes(op) and _list_successors(invocation, commits, timeout_ms):
+            zombies.append(op)
         if op.type == "ok":
             started.add(instance)
         if op.extra.get("outcome") == "committed" and _has_writes(op):

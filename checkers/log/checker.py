@@ -12,16 +12,21 @@ from ...harness.api.app_input import is_http_input
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
+from ...harness.api.log_settings import EXACT_OFFSETS
 from ...harness.api.results import NO_FINAL_READ, Result, Verdict, add_note
+from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
-from ..violations import result_from_violations
+from ..violations import Violation, result_from_violations
 from .application_writes import drop_app_findings
-from .contradictions import find_conflicting_offsets, find_vanished_reads
+from .contradictions import find_conflicting_offsets, find_reads_removed_early, find_vanished_reads
 from .dirty_reads import find_aborted_reads, find_phantom_reads
 from .duplicates import find_duplicate_records
 from .end_offsets import find_end_offset_regression, find_stuck_last_stable_offset
 from .expired import find_expired_unread
 from .explain import explain_findings
+from .fencing import find_unfenced_commits
+from .frontier import find_frontier_violations
+from .hidden_skips import find_hidden_skips
 from .jepsen import clear_unacknowledged_offsets, find_fully_read_partitions, reject_sends_without_partition
 from .lost import (
     count_acknowledged_writes,
@@ -37,7 +42,7 @@ from .poll_order import find_disordered_batches, find_position_jumps
 from .retention import Retention, get_lifetime_ms
 from .send_order import find_reordered_sends
 from .start_positions import starts_at_zero
-from .undelivered import Standstill, find_standstills, spans
+from .undelivered import Standstill, describe_withheld_records, find_standstills, spans
 from .unreadable import find_unreadable_records
 from .version_order import include_expired, values_by_offset
 
@@ -53,6 +58,8 @@ ANOMALIES: Mapping[str, str] = {
         "int-poll-skip",
         "nonmonotonic-poll",
         "nonmonotonic-end-offset",
+        "unstable-read",
+        "unfenced-commit",
         "lso-stuck",
         "unreadable-record",
         "consumer-stuck",
@@ -100,6 +107,7 @@ class LogChecker(Checker):
             seen.begins = starts_at_zero(context.config)
         grace = GracePeriods(context.config)
         findings = find_anomalies(seen, grace.abort_ms, retention_ms=get_lifetime_ms(context.config))
+        findings += find_hidden_skips(seen, context.config)
         is_compacted = context.foreign and "compact" in str(context.config.get("log.cleanup.policy", ""))
         if is_compacted:
             findings = [finding for finding in findings if finding.name not in _COMPACTED]
@@ -111,10 +119,14 @@ class LogChecker(Checker):
         missing = find_missing_topics(seen)
         if context.has_recovered:
             violations += [each.to_violation() for each in missing if spans(each.listings, grace.metadata_ms)]
+        violations += _check_real_time_order(seen, context)
+        if not is_compacted:
+            violations += find_reads_removed_early(seen, Retention(history, context.config, seen))
         if violations:
             anomalies += result_from_violations(
                 "", history, context, violations, doubt=None, measures={}
             ).anomalies
+        anomalies = drop_symptoms(anomalies)
         proven = any(not anomaly.allowed for anomaly in anomalies)
         skipped = _describe_skipped_records(seen, findings) if context.foreign else None
         reason = (
@@ -123,6 +135,7 @@ class LogChecker(Checker):
             else skipped
             or find_inconclusive_reason(seen, findings)
             or _describe_unfinished_reader(seen, standstills)
+            or describe_withheld_records(seen)
             or next((each.describe() for each in missing), None)
         )
         verdict = Verdict.INVALID if proven else Verdict.VALID if reason is None else Verdict.UNKNOWN
@@ -160,7 +173,7 @@ def find_anomalies(
     for name, partition in seen.partitions.items():
         removed = find_removed_uncommitted(seen, partition)
         if retention_ms:
-            reported = {finding.value for finding in removed}
+            reported = {finding.value for finding in removed} | lost.get(name, set())
             early = find_early_deletions(seen, partition, retention_ms, retention)
             removed += [finding for finding in early if finding.value not in reported]
         findings += removed
@@ -182,6 +195,21 @@ def find_anomalies(
         + find_expired_unread(seen, retention)
         + find_unreadable_records(seen)
     )
+
+
+def _check_real_time_order(seen: Observations, context: CheckContext) -> list[Violation]:
+    config = context.config
+    # Only the settings of a run show whether its pipelines use transactions.
+    is_unknown = context.foreign and any(each.f == "transfer" for each in seen.operations)
+    has_transactions = config.get("eos.producer", None if is_unknown else "transactional") == "transactional"
+    found = find_frontier_violations(seen, context, has_transactions=has_transactions)
+    if has_transactions:
+        found += find_unfenced_commits(
+            seen,
+            starts_lazily=context.foreign or context.has_driver,
+            has_exact_offsets=config.get(EXACT_OFFSETS.name, "all") == "all",
+        )
+    return found
 
 
 def find_inconclusive_reason(seen: Observations, findings: list[AnomalyInstance]) -> str | None:

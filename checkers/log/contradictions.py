@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from ...harness.api.symptoms import SECONDARY
 from ..findings import AnomalyInstance
+from ..violations import Violation, deduplicate_operations
 from .observations import Observations, Partition, Value
+from .retention import Retention
 from .version_order import did_every_send_of_value_fail
 
 
@@ -46,7 +51,8 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
     This includes unacknowledged records, because anything delivered to a consumer must persist. These cases
     are excluded:
 
-    - writes that definitely failed (reported as `aborted-read`);
+    - writes that definitely failed (reported as `aborted-read`), unless a read_uncommitted final read has
+      them at another offset;
     - possibly aborted records that only a read_uncommitted consumer saw;
     - reads that completed after the final read began, unless the final read passed their offset without a
       record;
@@ -57,6 +63,7 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
         return []
     began = seen.history_index_of_invocation(final.operations[0])
     ended = seen.history_index_of_completion(final.operations[-1])
+    uncommitted = set(final.values.values()) if final.operations[0] in seen.uncommitted else set()
     findings: list[AnomalyInstance] = []
     found: set[tuple[int, Value]] = set()
     reads = partition.reads
@@ -72,9 +79,8 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
             continue
         if offset < final.log_start:
             continue
-        if did_every_send_of_value_fail(partition, value) or _may_be_aborted(
-            seen, partition, value, operation
-        ):
+        has_failed = did_every_send_of_value_fail(partition, value)
+        if (has_failed and value not in uncommitted) or _may_be_aborted(seen, partition, value, operation):
             continue
         found.add((offset, value))
         rows = partition.writers.get(value, [])
@@ -94,10 +100,39 @@ def find_vanished_reads(seen: Observations, partition: Partition) -> list[Anomal
                     "instead": final.values.get(offset),
                     "end": final.end,
                     "read": seen.history_indices_of_operation(operation)[-1],
+                    **({SECONDARY: True} if has_failed else {}),
                 },
             )
         )
     return findings
+
+
+def find_reads_removed_early(seen: Observations, retention: Retention) -> Iterator[Violation]:
+    """Find records that were read but never acknowledged, and that were removed before their time."""
+    first_transfer = next((each for each in seen.operations if each.f == "transfer"), None)
+    for name, partition in seen.partitions.items():
+        reads, writes = partition.reads, partition.writes
+        rows = zip(reads.offset, reads.value, reads.operation, strict=True)
+        removed = {(offset, value): reader for offset, value, reader in rows if offset < partition.log_start}
+        for (offset, value), reader in removed.items():
+            writers = partition.writers.get(value)
+            if writers and writes.outcome[writers[0]] == "info":
+                sent = seen.operations[writes.operation[writers[0]]]
+            elif not writers and first_transfer:  # A killed pipeline does not report its outputs.
+                sent = first_transfer
+            else:
+                continue
+            removal = retention.find_removal(name, offset, value, sent)
+            if removal is not None and removal.is_early:
+                yield Violation(
+                    name="vanished-read",
+                    where=name,
+                    sentence=f"the record at offset {offset} was read, but {removal.describe()}",
+                    operations=deduplicate_operations((seen.operations[reader], removal.reporter)),
+                    value=value,
+                    cause=removal.cause,
+                    is_secondary=True,
+                )
 
 
 def _may_be_aborted(seen: Observations, partition: Partition, value: Value, reading: int) -> bool:

@@ -125,22 +125,17 @@ def find_early_deletions(
 def _find_missing_writes(seen: Observations, partition: Partition, retention: Retention) -> list[int]:
     read = partition.final.values.values() if partition.final is not None else partition.reads.value
     present = set(read)
-    return [
-        row
-        for row in _find_acknowledged_writes(seen, partition)
-        if partition.writes.value[row] not in present and not _was_removed(seen, partition, row, retention)
-    ]
-
-
-def _was_removed(seen: Observations, partition: Partition, row: int, retention: Retention) -> bool:
-    """Return True if retention explains why a record is missing."""
-    final, offset = partition.final, partition.writes.offset[row]
-    if not partition.log_start or offset is None:
-        return False
-    # Retention removes a prefix, so a later log start offset does not explain a hole in the final read.
-    if final is not None and max(final.log_start, next(iter(final.values), final.end)) <= offset < final.end:
-        return False
-    return retention.find_removal_of_write(seen, partition, row) is not None
+    final, writes = partition.final, partition.writes
+    missing = []
+    for row in _find_acknowledged_writes(seen, partition):
+        if writes.value[row] in present:
+            continue
+        offset, by = writes.offset[row], None
+        if final is not None and offset is not None and offset < final.end:
+            by = seen.operations[final.find_read_covering_offset(seen, offset)]
+        if retention.find_removal_of_write(seen, partition, row, by=by) is None:
+            missing.append(row)
+    return missing
 
 
 def count_acknowledged_writes(seen: Observations, partition: Partition) -> int:

@@ -16,6 +16,7 @@ from typing import Any
 
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import AS_LEADER, Op, Operation, Process
+from ..real_time import locate_request
 from .hung_transactions import OpenTransaction, may_have_aborted
 from .operations import make_malformed_operation_error
 
@@ -182,6 +183,20 @@ class Observations:
         if found is None:
             found = self.partitions[name] = Partition(name)
         return found
+
+    def get_result_fields(self, position: int) -> Mapping[str, Any]:
+        completion = self.operations[position].completion
+        return {} if completion is None else completion.extra
+
+    def has_committed(self, position: int) -> bool:
+        return self.operations[position].outcome == "ok" or position in self.proven_transfers
+
+    def locate_commit(self, position: int) -> int:
+        """Return the history index before which a transaction had not requested its commit."""
+        operation = self.operations[position]
+        stall_end_ns = operation.start + operation.invoke.extra.get("stall_ms", 0) * 1_000_000
+        time_ns = self.get_result_fields(position).get("commit_ns", stall_end_ns)
+        return locate_request(self.history, operation, time_ns)
 
     def history_index_of_invocation(self, position: int) -> int:
         """Return the history index of the invocation of the operation at `position`."""
@@ -552,8 +567,8 @@ def _get_offset_range_of_final_read(completion: Op, *, says_all: bool = False) -
     if "end" not in extra and says_all:
         raise ValueError("the field `end` (the end offset fetched before reading) is missing")
     start = int(extra.get("from", 0))
-    last = max((int(offset) for _, offset, _ in completion.value or ()), default=start - 1)
-    reached = int(extra.get("next", last + 1))
+    offsets = (int(offset) for _, offset, _ in completion.value or ())
+    reached = int(extra["next"]) if "next" in extra else max(offsets, default=start - 1) + 1
     return start, reached, int(extra.get("end", reached))
 
 

@@ -33,7 +33,7 @@ OPERATIONS: Final[Mapping[str, str]] = {name: name for name in (*_CHECKED, *_TOP
 FIELDS: Final = (
     *("offset", "offsets", "partition", "assigned", "isolation", "log_start", "high_watermark"),
     *("from", "next", "end", "reached", "corrupt", "plan", "txn", "rebalance-log", "seek-to-beginning?"),
-    *("catch_up", "commit_asked"),
+    *("catch_up", "commit_asked", "commit_ns", "sentinel"),
 )
 """The nonstandard fields of these operations."""
 _SHAPES: Final[Mapping[str, str]] = {

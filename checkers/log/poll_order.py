@@ -7,6 +7,7 @@ See docs/developers/rules.md, judging 7.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterable
 from typing import NamedTuple
 
 import msgspec
@@ -50,9 +51,19 @@ def find_position_jumps(seen: Observations, orders: dict[str, dict[int, Value]])
     Other readers rewind on purpose between operations; see `find_disordered_batches`.
     """
     known = {name: _visible_offsets(seen, name, order) for name, order in orders.items()}
+    return follow_consumers(seen, seen.polls, orders, known)
+
+
+def follow_consumers(
+    seen: Observations,
+    polls: Iterable[Poll],
+    orders: dict[str, dict[int, Value]],
+    known: dict[str, list[int]],
+) -> list[AnomalyInstance]:
+    """Find the jumps in `polls`. `known` has the ascending offsets that no consumer may skip."""
     stood: dict[tuple[Process, str], _ConsumerPosition] = {}
     findings: list[AnomalyInstance] = []
-    for poll in seen.polls:
+    for poll in polls:
         process = seen.operations[poll.operation].process
         poll.forget_positions(stood, process)
         unsure = set(poll.rebalanced)

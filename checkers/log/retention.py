@@ -24,12 +24,16 @@ from .observations import Observations, Partition, Value, collect_observations, 
 class Removal(NamedTuple):
     """The evidence that a record is below the log start offset."""
 
-    report: Op
-    """The first completion that reported a log start offset above the record."""
+    reporter: Operation
+    """The first operation that reported a log start offset above the record."""
     log_start: int
     age_ms: float
     """The most wall-clock time that can have passed between the send and `report`."""
     lifetime_ms: float
+
+    @property
+    def report(self) -> Op:
+        return _get_completion(self.reporter)
 
     @property
     def is_early(self) -> bool:
@@ -120,13 +124,17 @@ class Retention:
             return None
         if self._was_replaced(partition, offset, _normalize(value), sent, report):
             return None
-        return Removal(report, mark.offset, self._wall.measure_ms(sent.start, report.time), self._lifetime_ms)
+        return Removal(
+            mark.operation, mark.offset, self._wall.measure_ms(sent.start, report.time), self._lifetime_ms
+        )
 
-    def find_removal_of_write(self, seen: Observations, partition: Partition, row: int) -> Removal | None:
+    def find_removal_of_write(
+        self, seen: Observations, partition: Partition, row: int, *, by: Operation | None = None
+    ) -> Removal | None:
         """Like `find_removal`, for a row of `partition.writes`."""
         writes = partition.writes
         sent = seen.operations[writes.operation[row]]
-        return self.find_removal(partition.name, writes.offset[row], writes.value[row], sent)
+        return self.find_removal(partition.name, writes.offset[row], writes.value[row], sent, by=by)
 
     def can_have_expired(self, sent: Operation, by: Operation) -> bool:
         """Return True if the record that `sent` wrote can have reached its retention time when `by` ended."""

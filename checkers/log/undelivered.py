@@ -82,6 +82,25 @@ def find_standstills(seen: Observations) -> list[Standstill]:
     ]
 
 
+def describe_withheld_records(seen: Observations) -> str | None:
+    """Describe records that a final read got only after it had appended a sentinel, if there are any.
+
+    The reader waits too briefly before that to call the broker stuck.
+    """
+    for name, _, _, position in seen.read_back:
+        fields, partition = seen.get_result_fields(position), seen.partitions[name]
+        if "sentinel" not in fields:
+            continue
+        withheld = range(max(fields["sentinel"], fields.get("log_start", 0)), fields.get("end", 0))
+        if count := len({offset for offset in partition.reads.offset if offset in withheld}):
+            return (
+                f"{name}: the final read stopped at offset {fields['sentinel']}, and got {count} more of its "
+                "records only after it had appended one. Pass --set final.sentinel=false to test whether "
+                "the broker withholds them"
+            )
+    return None
+
+
 def _name_reader(read: Operation) -> str:
     if read.f == "poll":
         return f"the consumer of process {read.process}"

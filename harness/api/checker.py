@@ -63,6 +63,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     concurrency: int = 1
     main_end_ns: int = 0
     """The time at which the run's main phase ended, or 0 if that is unknown."""
+    has_driver: bool = False
+    """True if the clients used an external library through a driver."""
     has_recovered: bool = True
     """False if the run knows that the cluster was not healthy again before the final phase."""
     has_stalled: bool = False

@@ -51,10 +51,14 @@ LONGEST_BACKOFF_S = 30
 REORDERED = frozenset({"nonmonotonic-send", "int-nonmonotonic-send"})
 NOT_IDEMPOTENT = REORDERED | {"duplicate"}
 LOST = frozenset({"lost-write", "inconsistent-offsets", "vanished-read"})
-DIRTY = frozenset({"aborted-read", "precommitted-read", "G1c", "G1c-process", "G1c-realtime"})
+DIRTY = frozenset(
+    {"aborted-read", "precommitted-read", "unstable-read", "G1c", "G1c-process", "G1c-realtime"}
+)
 MISREAD = frozenset({"poll-skip", "int-poll-skip", "nonmonotonic-poll", "phantom-read", "garbage-read"})
 STUCK = frozenset({"client-stuck", "producer-stuck"})
-UNFENCED = frozenset({"unfenced-commit", "eos-duplicate", "eos-loss", "offset-regression", "torn-txn"})
+UNFENCED = frozenset(
+    {"unfenced-commit", "eos-duplicate", "eos-loss", "offset-regression", "phantom-offset", "torn-txn"}
+)
 
 
 class Guarantee(msgspec.Struct, frozen=True, kw_only=True):

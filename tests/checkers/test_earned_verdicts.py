@@ -52,9 +52,14 @@ def test_a_set_has_no_element_twice(start: str) -> None:
 
 @pytest.mark.parametrize(
     ("offsets", "second_process", "expected"),
-    [((8, 2), 0, {"nonmonotonic-send"}), ((2, 8), 0, set()), ((8, 2), 1, set()), ((8, -1), 0, set())],
+    [
+        ((8, 2), 0, {"nonmonotonic-send"}),
+        ((2, 8), 0, set()),
+        ((8, 2), 1, {"nonmonotonic-send"}),
+        ((8, -1), 0, set()),
+    ],
 )
-def test_acknowledged_offsets_of_one_producer_increase(
+def test_acknowledged_offsets_of_consecutive_sends_increase(
     offsets: tuple[int, int], second_process: int, expected: set[str]
 ) -> None:
     events = told(f"orders: 0 send m1; orders: {second_process} send m2")

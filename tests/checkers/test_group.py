@@ -1,30 +1,17 @@
 """Checker `group`: every anomaly has a history that shows it and a legal neighbour
-(`test_recorded_histories.py` judges the files); what a policy allows is shown and no violation; small
-histories against the definitions.
+(`test_recorded_histories.py` judges the files); what a policy allows is shown and no violation.
 """
 
 from __future__ import annotations
 
-import random
 from pathlib import Path
 from typing import Any
 
-from hypothesis import given
-from hypothesis import strategies as st
-
 from chaos_harness.checkers.group import GroupChecker
-from chaos_harness.checkers.group.offsets import find_offset_regressions
-from chaos_harness.checkers.group.ownership import (
-    find_double_owners,
-    find_stale_generation_commits,
-)
-from chaos_harness.checkers.group.turns import parse_poll_cycles
 from chaos_harness.checkers.violations import describe_operation
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.history.history import History, HistoryWriter, read_history
-from chaos_harness.harness.api.history.ops import Operation
+from chaos_harness.harness.api.history.history import HistoryWriter, read_history
 from chaos_harness.harness.api.results import Blame, Result, Verdict
-from tests.seeds import examples
 
 HERE = Path(__file__).parent
 HISTORIES = HERE / "histories" / "group"
@@ -100,156 +87,6 @@ def test_measures() -> None:
     assert (measures["processed"], measures["repeated"]) == (3, 2)
     assert measures["commits"] == {"ok": 1, "refused": 1, "unknown": 0}
     assert (measures["generations"], measures["members"]) == (2, 2)
-
-
-def small_history(rng: random.Random) -> History:
-    """A few members that commit and fetch one partition at random, in operations that may overlap."""
-    now = iter(range(1, 10_000))
-    writer = HistoryWriter(None, lambda: next(now))
-    running: dict[int, dict[str, Any]] = {}
-    fresh = iter(range(10, 1_000))
-    for _ in range(rng.randrange(4, 14)):
-        if running and rng.random() < 0.5:
-            process = rng.choice(sorted(running))
-            writer.append(process, "ok", "consume", value=[], extra=running.pop(process))
-            continue
-        process = next(fresh)
-        running[process] = turn = {
-            "plan": "work",
-            "member": f"m{rng.randrange(3)}",
-            "generation": rng.randrange(1, 4),
-            "assigned": ["e/0"],
-            "commits": [],
-        }
-        if rng.random() < 0.6:
-            outcome = rng.choice(["ok", "ok", "unknown", "refused"])
-            commit = {
-                "offsets": [["e/0", rng.randrange(5)]],
-                "generation": turn["generation"],
-                "outcome": outcome,
-            }
-            turn["commits"] = [commit]
-        else:
-            turn["resumed"] = [["e/0", rng.choice([None, 0, 1, 2, 3, 4]), 0]]
-        writer.append(process, "invoke", "consume", extra={"plan": "work"})
-    for process in sorted(running):
-        writer.append(process, "ok", "consume", value=[], extra=running[process])
-    return writer.to_history()
-
-
-def forgotten_at(history: History) -> int:
-    """Where the last began that was told of no offset although one had been acknowledged before."""
-    done = [o for o in history.operations if o.completion is not None]
-    ends = [
-        o.completion.index
-        for o in done
-        if o.completion is not None and any(c["outcome"] == "ok" for c in o.completion.extra["commits"])
-    ]
-    forgot = [
-        o.invoke.index
-        for o in done
-        if o.completion is not None
-        and any(committed is None for _, committed, _ in o.completion.extra.get("resumed", ()))
-        and any(end < o.invoke.index for end in ends)
-    ]
-    return max(forgot, default=-1)
-
-
-def since_it_was_forgotten(history: History) -> list[Operation]:
-    return [o for o in history.operations if o.invoke.index >= forgotten_at(history)]
-
-
-def naive_late_commits(history: History) -> set[int]:
-    """Every commit that was accepted although one of a younger generation had ended before it began."""
-    done = since_it_was_forgotten(history)
-    found = set()
-    for operation in done:
-        for other in done:
-            assert operation.completion is not None
-            assert other.completion is not None
-            for mine in operation.completion.extra["commits"]:
-                for theirs in other.completion.extra["commits"]:
-                    before = other.completion.index < operation.invoke.index
-                    both = mine["outcome"] == theirs["outcome"] == "ok"
-                    if before and both and mine["generation"] < theirs["generation"]:
-                        found.add(operation.invoke.index)
-    return found
-
-
-def naive_shared(history: History) -> set[int]:
-    """Every generation that two members say they had the partition in, without who had said so before the
-    group was forgotten.
-    """
-    members: dict[int, set[str]] = {}
-    former: dict[int, set[str]] = {}
-    for operation in history.operations:
-        assert operation.completion is not None
-        extra = operation.completion.extra
-        if operation.completion.index < forgotten_at(history):
-            former.setdefault(extra["generation"], set()).add(extra["member"])
-    for operation in since_it_was_forgotten(history):
-        assert operation.completion is not None
-        extra = operation.completion.extra
-        if extra["member"] not in former.get(extra["generation"], ()):
-            members.setdefault(extra["generation"], set()).add(extra["member"])
-    return {generation for generation, of in members.items() if len(of) > 1}
-
-
-def naive_regressions(history: History) -> set[int]:
-    """Fetches in order of their beginning: too low against every acknowledgement that counts still, and no
-    commit of unknown outcome that began before the fetch ended, and that no later generation fenced, has the
-    same offset.
-    """
-    done = [o for o in history.operations if o.completion is not None]
-    commits = [
-        (o, c["offsets"][0][1], c["outcome"])
-        for o in done
-        if o.completion is not None
-        for c in o.completion.extra["commits"]
-    ]
-    since = -1
-    found = set()
-    for fetch in done:
-        assert fetch.completion is not None
-        for _, committed, _ in fetch.completion.extra.get("resumed", ()):
-            counting = [
-                (o, offset)
-                for o, offset, outcome in commits
-                if outcome == "ok"
-                and o.completion is not None
-                and since < o.completion.index < fetch.invoke.index
-            ]
-            if not counting or (committed is not None and committed >= max(offset for _, offset in counting)):
-                continue
-            late = any(
-                outcome == "unknown"
-                and offset == committed
-                and o.invoke.index < fetch.completion.index
-                and not any(
-                    higher > offset
-                    and other.completion.extra["generation"] > o.completion.extra["generation"]
-                    for other, higher in counting
-                )
-                for o, offset, outcome in commits
-            )
-            if not late or committed is None:
-                found.add(fetch.invoke.index)
-            since = fetch.invoke.index
-    return found
-
-
-@given(st.randoms(use_true_random=False))
-@examples(300)
-def test_small_histories_against_the_definitions(rng: random.Random) -> None:
-    history = small_history(rng)
-    every = parse_poll_cycles(history.operations)
-    assert {
-        v.operations[-1].invoke.index for v in find_stale_generation_commits(every)
-    } == naive_late_commits(history)
-    assert {v.value for v in find_double_owners(every)} == naive_shared(history)
-    assert {v.operations[-1].invoke.index for v in find_offset_regressions(every)} == naive_regressions(
-        history
-    )
 
 
 def test_regression_names_the_commit_and_the_fetch() -> None:

@@ -51,7 +51,14 @@ def test_a_killed_sink_explains_only_offsets_that_it_can_have_reached():
     def check(position, fetched, sent_before=3):
         started = call(1, "sink", [], key=0, resumed=[position])
         commit = call(2, "sink", [], key=0, commits=[{"offsets": [["p", 3]], "outcome": "ok"}])
-        steps = *SENDS[:sent_before], started, call(1, "sink", key=0, outcome="info"), *SENDS[sent_before:]
+        first = call(4, "sink", [], key=0, commits=[{"offsets": [["p", 1]], "outcome": "ok"}])
+        steps = (
+            *SENDS[:sent_before],
+            first,
+            started,
+            call(1, "sink", key=0, outcome="info"),
+            *SENDS[sent_before:],
+        )
         return find("delivery", *steps, commit, call(3, "sink", [], key=0, resumed=[["p", fetched]]))
 
     assert check(["p", 1], 2) == set()

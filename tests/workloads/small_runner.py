@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Protocol
 
 from chaos_harness.harness.api.capabilities import DefiniteFailure, StoreFeatures
@@ -29,6 +29,9 @@ class Host:
 
 
 class Cluster:
+    def __init__(self, now_ns: Callable[[], int]) -> None:
+        self.now_ns = now_ns
+
     def client_host(self, name: str) -> Host:
         return Host()
 
@@ -75,7 +78,7 @@ class SmallRunner:
         config = parse_settings_and_fill_defaults(workload.settings, named(settings)) | dict(server.config)
         nodes = tuple(NodeInfo(f"b{n}", "broker", n, 9092) for n in (1, 2, 3))
         system: Any = System(server)
-        cluster: Any = Cluster()
+        cluster: Any = Cluster(lambda: int(self.now_ms * 1_000_000))
         self.test = Test(
             system=system,
             cluster=cluster,

@@ -13,7 +13,8 @@ The topic is `accounts`. `key` identifies the transactional ID (`txn-1`); a repl
 so fences its predecessor. Polls continue from the process's position even if their transaction aborts. As in
 workload `eos`, `plan` is `commit`, `abort`, `crash` (the process dies at step `at`) or `stall` (it sleeps
 there and is replaced). After a fault, some IDs are abandoned for new ones (`eos.transactional_ids`).
-An `info` completion with `"commit_asked":false` cannot have committed.
+An `info` completion with `"commit_asked":false` cannot have committed. `commit_ns` is the time at which the
+commit was requested.
 
 After recovery, each ID in use commits once more, the topic is read back, and the consumers catch up. The
 `elle` checker, with `--model kafka`, looks for reads of aborted or uncommitted records, partial commits and
@@ -168,6 +169,7 @@ class Txn(ReadsLogBack):
             self._reached,
             isolation,
             asks_for_beginnings=_retention_may_cut(test.config),
+            now_ns=test.cluster.now_ns,
             on_new_consumer=lambda tail: self._tails.update({slot: (process, tail)}),
         )
         reader = Reader(
@@ -346,6 +348,7 @@ class _TransactionalClient:
         isolation: str,
         *,
         asks_for_beginnings: bool,
+        now_ns: Callable[[], int],
         on_new_consumer: Callable[[TailingConsumer], None],
     ) -> None:
         self._on_new_consumer = on_new_consumer
@@ -358,7 +361,7 @@ class _TransactionalClient:
         self._transactional_id = ""
         self._producer: Producer | None = None
         self._tail: TailingConsumer | None = None
-        self._gate = CommitGate()
+        self._gate = CommitGate(now_ns)
 
     def abandon_operation(self, op: Invocation) -> Mapping[str, Any]:
         return self._gate.close(op) if op.f == "txn" else {}
@@ -437,6 +440,7 @@ class _RunningTransaction:
         self._begins: list[list[Any]] = []
         self.value: list[list[Any]] = [list(micro) for micro in op.value]
         self.begun = self.commit_asked = self.abort_asked = self.committed = False
+        self._requested: Mapping[str, Any] = {}
         self._polling = False
 
     async def run(self, gate: CommitGate) -> Completion:
@@ -455,7 +459,7 @@ class _RunningTransaction:
                 parse_topic_partition_name(key) for f, key, *_ in self.value if f == "send"
             )
             self._begins = await self._tail.fetch_log_start_offsets(list(sent_to))
-        gate.enter(self._op)
+        self._requested = gate.enter(self._op)
         self.commit_asked = True
         await self._producer.commit()
         self.committed = True
@@ -521,4 +525,4 @@ class _RunningTransaction:
     def extra_result_fields(self, outcome: str) -> dict[str, Any]:
         begins = {"log_start": self._begins} if self._begins else {}
         asked = {"commit_asked": self.commit_asked} if outcome == "unknown" else {}
-        return {"outcome": outcome, **asked, **begins, **self._tail.take_extra_fields()}
+        return {"outcome": outcome, **asked, **self._requested, **begins, **self._tail.take_extra_fields()}

@@ -36,6 +36,7 @@ from ...api.results import (
 )
 from ...api.schedule import BEFORE_CRASH
 from ...api.stated_guarantee import Terms
+from ...api.symptoms import drop_symptoms_across
 from ...explain.guard import explaining
 from ...explain.target_nodes import SELF_REPORTING, annotate_target_nodes
 from ...faults.tolerance import ToleranceExceeded
@@ -203,6 +204,7 @@ def compute_verdict(
             valueless = valueless or find_missing_values(history, meant)
     if unproven := list_timed_anomalies(results) if context.is_overloaded else ():
         results = [doubt_timed_anomalies(result) for result in results]
+    results = drop_symptoms_across(results)
     if any(result.verdict is Verdict.INVALID for result in results):
         # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
         excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"

@@ -18,8 +18,8 @@ from ...api.spec import Spec
 from ..execution.execute import execute_spec
 from ..stored import store
 
-ADDED_FIELDS = frozenset({"unanswered_commits"})
-"""Fields of operations that release 0.2 did not record."""
+ADDED_FIELDS = frozenset({"unanswered_commits", "commit_ns", "commit_times_ns", "sentinel"})
+"""Fields of operations that earlier releases did not record."""
 HASH_SEED = "0"
 """The fixed `PYTHONHASHSEED`, as in `harness.cli`. Client libraries iterate over sets of strings, whose
 order depends on it.

@@ -15,7 +15,9 @@ def transaction(process, start, end, *, f="transfer", key="0", claim, stall_ms=0
     extra = {"claim": claim, "stall_ms": stall_ms}
     done = {"outcome": "committed" if type == "ok" else "unknown"}
     common = {"index": 0, "process": process, "f": f, "key": key}
-    value = {"inputs": list(inputs)} if f == "transfer" else [["send", "t/0", each] for each in inputs]
+    value = [["send", "t/0", each] for each in inputs]
+    if f == "transfer":
+        value = {"inputs": [["i/0", 0, x] for x in inputs], "outputs": [["t/0", None, x] for x in inputs]}
     return [
         Op(time=start * S, type="invoke", extra=extra, **common),
         Op(time=end * S, type=type, value=value, extra=done, **common),
@@ -39,12 +41,13 @@ def check(operations, **config):
         ({}, {}, "invalid"),
         ({"type": "info"}, {}, "valid"),
         ({"stall_ms": 2_000}, {}, "unknown"),  # it may have committed before the successor started
-        ({"stall_ms": 8_000}, {}, "unknown"),  # the timeout ends it anyway
+        ({"stall_ms": 8_000}, {}, "invalid"),
+        ({"stall_ms": 8_000, "type": "info"}, {}, "unknown"),  # the timeout ends it anyway
         ({"inputs": ()}, {}, "unknown"),
         ({"claim": 2}, {"claim": 3}, "unknown"),  # it may have started after its successor
         ({}, {"inputs": ()}, "unknown"),  # a library may fence only when it first writes
         ({}, {"key": "1"}, "unknown"),
-        ({}, {"claim": 0}, "unknown"),
+        ({}, {"claim": 0}, "invalid"),  # the order of the starts counts, and not that of the claims
         ({}, {"type": "info"}, "unknown"),
     ],
 )

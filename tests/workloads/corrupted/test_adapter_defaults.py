@@ -11,6 +11,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.broker.system import BrokerSystem
 from chaos_harness.systems.clients.kafka.any_server import KafkaProtocol
+from chaos_harness.workloads.kafka.operations.records import SENTINEL
 from tests.workloads.corrupted import kafka_cases
 from tests.workloads.corrupted.cases import State
 from tests.workloads.corrupted.kafka_wire import (
@@ -178,7 +179,8 @@ def test_the_last_markers_need_not_be_delivered(run, workload):
 @pytest.mark.campaign
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_the_last_offset_may_be_empty(run, workload):
-    gap = kafka_cases.list_offset(kafka_cases.LATEST, lambda call, end: end + 1)
+    # Only at the end, because no later record may get the empty offset.
+    gap = kafka_cases.list_offset(kafka_cases.LATEST, lambda call, end: end + (call.state.seconds > RUN_S))
     # A known limit: members report their positions only at the end offset.
     assert run(workload, [gap]) == {"unknown" if workload == "group" else "valid"}
 
@@ -202,6 +204,23 @@ def test_sentinels_do_not_push_out_a_withheld_last_batch(run):
                 fields[-1] = fields[-1][: -len(last.body) - BATCH_HEADER_BYTES]
 
     assert run("produce", [withhold_last_batch]) == {"stall"}
+
+
+def test_records_that_only_a_sentinel_releases_are_not_valid(run):
+    released = set()
+
+    @on_request(PRODUCE)
+    def watch(call, request):
+        batches = ((f"{topic}/{p[0]}", p[1]) for topic, parts in request._topics for p in parts)
+        released.update(name for name, batch in batches if SENTINEL in bytes(batch))
+
+    @on_batches
+    def withhold(call, batches):
+        return [each for each in batches if each.offset < kafka_cases.VICTIM or call.partition in released]
+
+    assert run("produce", [watch, withhold]) == {"unknown"}
+    released.clear()
+    assert run("produce", [watch, withhold], {"final.sentinel": False}) & {"consumer-stuck", "stall"}
 
 
 @pytest.mark.sample(1)

@@ -15,13 +15,14 @@ The completion is `ok` with the `outcome` `committed`, or `empty` if there was n
 with `aborted` if the abort was acknowledged, or with `not-begun`. Otherwise it is `info`, and the process
 ends; `commit_asked` then tells whether it can have committed. An output's offset is null if it was not
 acknowledged. `resumed` holds the committed offsets fetched during this operation, at startup or after an
-abort. In a `drain`, `remaining` counts the unread inputs in `assigned`.
+abort. In a `drain`, `remaining` counts the unread inputs in `assigned`. `commit_ns` is the time at which the
+commit was requested.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -79,12 +80,13 @@ class Pipeline:
         *,
         transactional_id: str,
         partitions: Sequence[TopicPartition] | None,
+        now_ns: Callable[[], int] | None = None,
     ) -> None:
         self._log = log
         self._mode = mode
         self._transactional_id = transactional_id
         self._partitions = partitions
-        self.gate = CommitGate()
+        self.gate = CommitGate(now_ns)
         self._producer: Producer | None = None
         self._consumer: Consumer | None = None
 
@@ -137,7 +139,7 @@ class Pipeline:
         await transaction.crash_or_stall_if_planned("offsets-added")
         if transaction.plan == "abort":
             return await self._abort_transaction(transaction, "aborted on purpose")
-        self.gate.enter(transaction.op)
+        transaction.extra.update(self.gate.enter(transaction.op))
         transaction.commit_asked = True
         await producer.commit()
         transaction.committed = True

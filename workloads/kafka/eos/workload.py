@@ -227,6 +227,7 @@ class _PipelineRunner:
     def __init__(self, log: Log, test: Test, process: int) -> None:
         self._log = log
         self._config = test.config
+        self._now_ns = test.cluster.now_ns
         self._count = assign_client_roles(test.concurrency, test.config).pipeline_count
         self._process = process
         self._claim: tuple[str, int] | None = None
@@ -259,7 +260,7 @@ class _PipelineRunner:
         )
         own = [p for p in _get_input_partitions(config) if p.partition % self._count == pipeline]
         partitions = own if config["eos.assignment"] == "manual" else None
-        return Pipeline(self._log, mode, transactional_id=name, partitions=partitions)
+        return Pipeline(self._log, mode, transactional_id=name, partitions=partitions, now_ns=self._now_ns)
 
     async def close(self) -> None:
         current, self._current = self._current, None

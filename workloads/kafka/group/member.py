@@ -11,6 +11,7 @@ Fields:
 - `resumed`: for each partition assigned since the last turn, the committed offset (null if none) and the
   position at which the member started.
 - `commits`: each `outcome` is `ok`, `refused` (the commit had no effect) or `unknown`.
+- `commit_times_ns`: when each of the `commits` was requested, unless it was part of a transaction.
 - `unanswered_commits`: the attempts without a response that preceded an `ok` commit. They may still
   take effect.
 - `moves`: when partitions were assigned and revoked, in milliseconds:
@@ -285,6 +286,7 @@ class Member:
         assert self._consumer is not None
         commit = self._describe_commit_for_history(offsets, membership, "unknown")
         turn["commits"].append(commit)
+        turn.setdefault("commit_times_ns", []).append(int(self._now_ms() * 1_000_000))
         try:
             async with asyncio.timeout(COMMIT_S):
                 was_retried = await self._consumer.commit_as(membership, offsets)

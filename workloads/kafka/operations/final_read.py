@@ -13,6 +13,7 @@ have had time to do so.
 The last offsets may hold nothing that a fetch returns, and then no consumer gets to the end offset. To
 distinguish that from records that are not delivered, the reader appends a sentinel and tries to reach it.
 The sentinel itself must arrive, or it would excuse a broker that withholds each record until another follows.
+The field `sentinel` has the position at which the reader had stopped.
 """
 
 from __future__ import annotations
@@ -127,6 +128,7 @@ class Reader:
             position = await consumer.position(partition)
             idle = 0 if polled or position > before else idle + 1
             if idle == IDLE_POLLS and await self._append_sentinel(partition, position):
+                extra.setdefault("sentinel", position)
                 idle = 0
         self._at = (partition, position)
         # Fetch the log start last, so that it covers any records that retention removed during this read.

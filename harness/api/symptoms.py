@@ -1,0 +1,60 @@
+"""Keeps one piece of damage from being reported under two names.
+
+Some rules are so general that most damage breaks them too: a lost record also leaves the end offset too low.
+Their anomalies are *secondary*, and are reported only if no other violation can explain them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from .anomalies import get_anomaly_definition
+from .results import Anomaly, Result, Verdict
+
+SECONDARY = "secondary"
+"""Key in `Anomaly.data` that is true for a secondary anomaly."""
+
+
+def drop_symptoms(anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
+    """Remove each secondary anomaly that shares its place, an operation or a possible cause with another
+    violation. Of two such secondary anomalies with different names, the first stays.
+    """
+    primary = [each for each in anomalies if not each.allowed and not each.data.get(SECONDARY)]
+    secondary: list[Anomaly] = []
+    kept = []
+    for anomaly in anomalies:
+        if anomaly.data.get(SECONDARY):
+            others = (*primary, *(each for each in secondary if each.name != anomaly.name))
+            if any(_are_related(anomaly, other) for other in others):
+                continue
+            secondary.append(anomaly)
+        kept.append(anomaly)
+    return tuple(kept)
+
+
+def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
+    """Apply `drop_symptoms` to the anomalies of several checkers together."""
+    kept = set(map(id, drop_symptoms([each for result in results for each in result.anomalies])))
+
+    def trim(result: Result) -> Result:
+        anomalies = tuple(each for each in result.anomalies if id(each) in kept)
+        if len(anomalies) == len(result.anomalies):
+            return result
+        verdict = Verdict.VALID if all(each.allowed for each in anomalies) else result.verdict
+        return msgspec.structs.replace(result, anomalies=anomalies, verdict=verdict)
+
+    return [trim(result) for result in results]
+
+
+def _are_related(one: Anomaly, other: Anomaly) -> bool:
+    return (
+        one.where == other.where
+        or not set(one.ops).isdisjoint(other.ops)
+        or not _list_causes(one).isdisjoint(_list_causes(other))
+    )
+
+
+def _list_causes(anomaly: Anomaly) -> set[str]:
+    return {*get_anomaly_definition(anomaly.name).causes, *filter(None, [anomaly.cause])}
