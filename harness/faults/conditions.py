@@ -66,6 +66,10 @@ CONDITIONS: Mapping[str, Definition] = {
         "lasts 1.25 times as long as it. After a wait has timed out, later faults do not wait.",
         awaits_recovery=True,
     ),
+    "rejoined": Definition(
+        "The system's health check succeeds, or no takeover so far has come later than its fault's duration.",
+        awaits_recovery=True,
+    ),
     "isr-changed": Definition(
         "The log `of` (default: any that serves clients) has another in-sync set than when a fault last "
         "started or ended.",
@@ -219,6 +223,8 @@ class ConditionWaiter:
         observer.update()
         if name == "healthy" or (name == "caught-up" and not observer.has_in_sync_sets):
             return None
+        if name == "rejoined":
+            return None if self._meter is not None and self._meter.is_slow else lambda: True
         if name == "logged":
             return _LogSearch(condition.pattern, observer.get_log_offsets(self._resolve(condition))).read
 

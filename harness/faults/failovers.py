@@ -66,6 +66,8 @@ class FailoverMeter:
     """Follows the leaders that are known when the first fault starts."""
 
     def __init__(self, cluster: Cluster, view: ClusterView) -> None:
+        self.is_slow = False
+        """True once a takeover has come only because its fault was held."""
         self._cluster = cluster
         self._view = view
         self._first: dict[str, str] | None = None
@@ -161,6 +163,7 @@ class FailoverMeter:
             for log, node in strike.leaders.items():
                 if strike.takeover is None and leaders.get(log, node) != node:
                     strike.takeover = Takeover(position, strike.kind, node, leaders[log], strike.seconds)
+                    self.is_slow |= strike.limit_s is not None
 
     def _get_leaders(self) -> dict[str, str]:
         shards: Sequence[str] = getattr(self._view, "shards", ())  # only a view that learns them has any

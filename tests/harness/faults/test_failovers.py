@@ -1,6 +1,8 @@
 """Faults that wait for a failover, on a cluster whose leader changes at scripted times."""
 
 import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -14,9 +16,9 @@ def held(kind, at_s, selector="leader(x)", **params):
     return replace(drawn, end_when=Condition("failover", otherwise="continue"))
 
 
-def play(*faults, leaders=(), until_s=200):
+def play(*faults, leaders=(), until_s=200, system=None):
     """Return the seconds for which each fault lasted, and the failovers."""
-    scene = Scene()
+    scene = Scene(system=system)
     scene.cluster.now_ns = lambda: int(asyncio.get_running_loop().time() * 1e9)
 
     async def elect(scene):
@@ -66,3 +68,11 @@ def test_fault_that_calls_for_no_successor_is_not_held(selector):
 
 def test_fault_that_prevents_the_election_ends_on_time():
     assert play(held("kill", 1), fault("kill", "n2", 2_000, 6_000), leaders=[(11, "n2")])[0] == [12, 6]
+
+
+@pytest.mark.parametrize(("takeover_s", "checks"), [(2, 0), (20, 1)])
+def test_next_fault_waits_for_health_only_after_a_slow_failover(takeover_s, checks):
+    system = SimpleNamespace(recovered=AsyncMock())
+    second = replace(fault("kill", "n3", 10_000), start_when=Condition("rejoined"))
+    play(held("kill", 1), second, leaders=[(takeover_s, "n2")], system=system)
+    assert system.recovered.await_count == checks

@@ -110,3 +110,14 @@ def test_proxy_is_a_client_of_the_nodes(plan):
     assert cut_from("front", "n1", clients=True) == {"n1"}
     assert cut_from("front", "n1", shape="sides") == {"n2", "n3"}
     assert cut_from("front", "client-0") == {"client-0"}
+
+
+def test_cut_before_a_crash_waits_for_the_former_leader_but_the_crash_does_not(plan):
+    waits = [(each.kind, bool(each.start_conditions)) for each in plan("").schedule.faults[:5]]
+    assert waits == [
+        ("partition", False),
+        ("kill", False),
+        ("partition", True),
+        ("kill", False),
+        ("kill", True),
+    ]
