@@ -89,10 +89,10 @@ def describe_cost(fix: Fix) -> str:
     if fix.stops and not fix.alternative:
         parts.append("no alternative that chaos tried avoids that")
 
-    def rank(name: str) -> tuple[bool, bool, float]:
+    def rank(name: str) -> tuple[bool, bool, bool, float]:
         before, after = cost.impacts[name]
         growth = after.writes.longest_s - before.writes.longest_s if before.writes and after.writes else -inf
-        return name in fix.prevents, name not in cost.unavailable, growth
+        return name in fix.prevents, growth > -inf, name not in cost.unavailable, growth
 
     if name := max(cost.impacts, key=rank, default=""):
         parts.append(describe_impacts(name, *cost.impacts[name]))

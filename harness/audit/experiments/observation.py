@@ -17,7 +17,7 @@ from ...api.results import Verdict
 from ...api.spec import Spec
 from ...impact.service import measure_service
 from ...impact.spans import SECOND, to_seconds
-from ...impact.traffic import KINDS, WRITE
+from ...impact.traffic import KINDS, READ, WRITE
 from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan
@@ -214,6 +214,8 @@ def _unread_keys(history: History) -> set[str]:
 
 def _measure(history: History, whole: Impact, scenario: Scenario, windows: list[FaultWindow]) -> Impact:
     """Return the measures of the failure in `windows`, without the faults that only set its scene."""
+    if any(fault.kind == "slow" for fault in scenario.faults):
+        windows = []  # The delay that the scenario adds would pass for an outage.
     measure = partial(measure_service, end_ns=round(whole.end_s * SECOND), background=BACKGROUND_KINDS)
     own = measure(history, clients=scenario.clients)
     writes = own.writes
@@ -222,12 +224,14 @@ def _measure(history: History, whole: Impact, scenario: Scenario, windows: list[
             op for op in history.ops if op.is_fault or int(op.process) % scenario.clients == scenario.observer
         ]
         writes = measure(History(ops)).writes
+    # The consumers of a log only observe its records, and do not stand for the user's.
+    has_reads = any(KINDS.get(each.f) == READ for each in history.operations)
     # A background fault that begins with the run leaves `whole` without a latency.
     latencies = tuple(each for each in whole.latencies or own.latencies if each.operation != END_TO_END)
     return replace(
         whole,
         writes=_clip(writes, windows),
-        reads=_clip(own.reads, windows),
+        reads=_clip(own.reads, windows) if has_reads else None,
         latencies=latencies,
         measures=(),
     )

@@ -117,11 +117,6 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
         cells[harm] = msgspec.structs.replace(cells[harm], scope=scope)
     every = [run for _, observed in runs for run in observed]
     latencies = [run.latency_ms for run in every if run.latency_ms is not None]
-    worst = max(
-        (run for run in every if run.impact),
-        key=lambda run: (run.pause_ms is not None, run.pause_ms or 0),
-        default=None,
-    )
     return Row(
         failure=failure.name,
         title=failure.title,
@@ -132,8 +127,17 @@ def build_result_row_for_failure(failure: ScenarioGroup, runs: Runs) -> Row:
         notes=(f"Not tested: {failure.skipped}.",) if failure.skipped else failure.caveats,
         pause_ms=max((run.pause_ms for run in every if run.pause_ms is not None), default=None),
         latency_ms=round(median(latencies), 1) if latencies else None,
-        impact=worst.impact if worst else None,
+        impact=_choose_impact([run.impact for run in every if run.impact]),
     )
+
+
+def _choose_impact(impacts: Sequence[Impact]) -> Impact | None:
+    """Return the measures with the longest outage of writes. Another run supplies a missing latency."""
+    if not impacts:
+        return None
+    worst = max(impacts, key=lambda each: each.writes.longest_s if each.writes else -1)
+    latencies = next((each.latencies for each in (worst, *impacts) if each.latencies), ())
+    return msgspec.structs.replace(worst, latencies=latencies)
 
 
 def _summarize_anomalies(harm: Harm, runs: Runs, doubt: str) -> Cell:
