@@ -17,7 +17,7 @@ from ...api.results import Verdict
 from ...run.checking.overload import describe_unproven
 from ..coverage import describe_unreached_system_states, required_situations
 from ..expect import parse_expected_anomalies
-from ..runs import describe_unrecovered_run
+from ..runs import Finding, describe_unrecovered_run
 from ..tally import Tally
 from .matrix import Matrix, Row, cell_expectation
 
@@ -117,7 +117,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     missed = None if found or not runs else _describe_unreached(matrix, nemesis, tally)
     if prediction and runs:
         decision = parse_expected_anomalies(prediction).decide(
-            found,
+            _list_deciding_names(prediction, runs),
             unproven={name for run in runs for name in run.get("unproven") or ()},
             corollaries=matrix.corollaries,
             has_ended_early=len(runs) < matrix.seeds,
@@ -167,6 +167,18 @@ def _describe_unreached(matrix: Matrix, nemesis: str, tally: Tally) -> str | Non
         if never
         else None
     )
+
+
+def _list_deciding_names(prediction: str, runs: list[Mapping[str, Any]]) -> list[str]:
+    """Return the anomalies of the runs, without those that the setting behind a predicted one explains."""
+    findings = [
+        Finding(name, 1, "", settings=tuple(run.get("blamed", {}).get(name, ())))
+        for run in runs
+        for name in run["anomalies"]
+    ]
+    hazards = (msgspec.convert(each, UnshownHazard) for run in runs for each in run.get("not_shown", ()))
+    unshown = merge_unshown(hazards, {each.name for each in findings})
+    return parse_expected_anomalies(prediction).with_causes(findings, unshown).list_names(findings)
 
 
 def _find_smallest_run_with_anomaly(anomaly: str, runs: list[Mapping[str, Any]]) -> Example:

@@ -156,9 +156,10 @@ def _is_unexpected(matrix: Matrix, place: RunCoordinates, run: RunLine) -> bool:
     row = next(row for row in matrix.rows if row.name == place.row)
     if (prediction := cell_expectation(matrix, row, place.nemesis)) is None:
         return False
-    allowed = parse_expected_anomalies(prediction).allowed_anomaly_names
+    expected = parse_expected_anomalies(prediction).with_causes(run.anomalies, run.not_shown or ())
+    allowed = expected.allowed_anomaly_names
     allowed = allowed.union(*(matrix.corollaries.get(name, ()) for name in allowed))
-    return any(found.name not in allowed for found in run.anomalies)
+    return not allowed.issuperset(expected.list_names(run.anomalies))
 
 
 def describe_unfinished_sweep(

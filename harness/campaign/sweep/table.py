@@ -205,6 +205,9 @@ def _build_arrow_schema(arrow: Any) -> Any:
 
 def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, Any]:
     affected = {f.name: sum(g.affected for g in run.anomalies if g.name == f.name) for f in run.anomalies}
+    blamed: dict[str, list[str | None]] = {}
+    for each in run.anomalies:
+        blamed.setdefault(each.name, []).extend(each.settings or [None])
     return {
         "row": place.row,
         "nemesis": place.nemesis,
@@ -213,6 +216,7 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "reason": run.reason,
         "anomalies": list(affected),
         "affected": affected,
+        **({"blamed": blamed} if any(each.settings for each in run.anomalies) else {}),
         "acknowledged": run.measures.acknowledged,
         "available": run.measures.available,
         "p50_ms": run.measures.p50_ms,

@@ -12,6 +12,9 @@ from chaos_harness.harness.campaign.expected_results import (
     describe_expectation,
 )
 from chaos_harness.harness.campaign.runs import RunLine, group_anomalies_by_name
+from chaos_harness.harness.campaign.sweep.cells import summarize_cells
+from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row, RunCoordinates
+from chaos_harness.harness.campaign.sweep.table import Table
 from chaos_harness.harness.campaign.tally import summarize_runs
 
 
@@ -84,6 +87,15 @@ def test_any_other_anomaly_fails_until_the_printed_option_is_used(expect, runs, 
     sentence = describe_expectation(summary, [expect])
     assert f"found but not expected: {unexpected};" in sentence
     assert compute_exit_code(summary, shlex.split(sentence.partition("--expect")[2])) == 0
+
+
+@pytest.mark.parametrize(("setting", "disagreements"), [("acks", 0), ("retries", 1), (None, 1)])
+def test_a_sweep_applies_the_same_rule(setting, disagreements, tmp_path):
+    table = Table(tmp_path)
+    table.add(RunCoordinates("r", "kill", 0), make_run(LOST, blame("duplicate", setting)))
+    matrix = Matrix(name="m", rows=(Row(name="r"),), nemeses=("kill",), seeds=1, expect=("lost-write",))
+    (cell,) = summarize_cells(matrix, table.read_rows())
+    assert len(cell.disagreements) == disagreements
 
 
 def test_a_series_waits_for_the_expected_anomaly():

@@ -419,9 +419,8 @@ def test_dry_run_shows_one_tested_value_and_writes_nothing(audit):
 
 
 def test_manual_lists_every_key_of_the_result():
-    page = "".join(
-        path.read_text() for path in (Path(__file__).parents[4] / "docs/reference").glob("audit-*.md")
-    )
+    reference = Path(__file__).parents[4] / "docs/reference"
+    page = "".join(path.read_text() for path in (*reference.glob("audit-*.md"), reference / "measures.md"))
     definitions = msgspec.json.schema(AuditResult)["$defs"].values()
     assert {
         key for each in definitions for key in each.get("properties", ()) if f"`{key}`" not in page
