@@ -26,15 +26,17 @@ from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.formatting import format_duration
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
-from ..harness.api.results import Result
+from ..harness.api.results import Result, TimelineEntry
 from ..harness.api.wall_time import NS_PER_MS, Absence, WallTime, find_absences
 from .log.operations import OPERATIONS
 from .log.retention import Removal, Retention
 from .violations import (
     Violation,
+    build_step,
     deduplicate_operations,
     describe_key,
     quote_value,
+    replica_suffix,
     result_from_violations,
     succeeded_before,
 )
@@ -328,7 +330,21 @@ def _make_missed_write_violation(
         operations=(last, view),
         value=last.invoke.value,
         cause=cause,
+        steps=lambda: _explain_missed_write(key, last, view, at),
     )
+
+
+def _explain_missed_write(key: str, write: Operation, view: Operation, place: str) -> list[TimelineEntry]:
+    action = (
+        f"deletes {key} with a tombstone"
+        if write.invoke.value is None
+        else f"puts {quote_value(write.invoke.value)}"
+    )
+    found = quote_value(view.value[key][1]) if key in view.value else "no value"
+    return [
+        build_step(write, action + place, time=write.start),
+        build_step(view, f"reads the topic{replica_suffix(view)}, and has {found} for {key}"),
+    ]
 
 
 def _name_reader(view: Operation) -> str:

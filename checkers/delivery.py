@@ -19,6 +19,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from ..harness.api.anomalies import get_anomaly_descriptions
@@ -26,14 +27,15 @@ from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
-from ..harness.api.results import Result
+from ..harness.api.results import Result, TimelineEntry
 from ..harness.histories.lag import find_max_lag
 from .forgotten_offsets import find_forgotten_groups, find_offset_regressions
 from .log.observations import Observations, Partition, collect_observations
 from .log.operations import OPERATIONS
 from .log.retention import Removal, Retention
+from .record_steps import build_send_step, explain_duplicate_row, explain_skip
 from .stuck_consumers import find_stuck_consumers
-from .violations import Violation, quote_value, result_from_violations
+from .violations import Violation, build_step, quote_value, result_from_violations
 
 NS_PER_MS = 1_000_000
 
@@ -263,6 +265,15 @@ def _make_lost_record_violation(
     writer = [seen.operations[partition.writes.operation[rows[0]]]] if rows else []
     beyond = f"which had reached offset {processor.position[partition.name][0]}"
     why = "never processed it" if removal is None else f"never received it: {removal.describe()}"
+
+    def list_steps() -> list[TimelineEntry]:
+        polls = _group_polls(seen.operations).get(processor.name, ())
+        passed = f"has passed offset {offset} of {partition.name}, but {processor.name} lacks that record"
+        return [
+            *(build_send_step(send, value, partition.name, offset) for send in writer),
+            *(explain_skip(polls, partition.name, offset) or [build_step(operation, passed)]),
+        ]
+
     return Violation(
         name="consume-lost",
         where=processor.name,
@@ -273,6 +284,7 @@ def _make_lost_record_violation(
         operations=(*writer, operation),
         value=value,
         cause=removal.cause if removal else None,
+        steps=list_steps,
     )
 
 
@@ -299,6 +311,13 @@ def _find_records_processed_twice(seen: Observations, processor: Processor) -> l
             sentence=f"{quote_value(value)} of {partition} is stored {times} times",
             operations=(*brought.get((partition, value), ())[:2], processor.given[partition, value][0]),
             value=value,
+            steps=partial(
+                explain_duplicate_row,
+                brought.get((partition, value), ()),
+                processor.given[partition, value][0],
+                value,
+                times,
+            ),
         )
         for (partition, value), times in repeated.items()
     ]

@@ -21,6 +21,7 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from .violations import (
     Violation,
+    build_step,
     describe_key,
     group_operations_by_key,
     quote_value,
@@ -80,9 +81,12 @@ def _find_disagreement(key: Any, asked: Operation, copies: int | None) -> list[V
             Violation(
                 name="divergence",
                 where=describe_key(key, "store"),
-                sentence=f"the replicas differ after repair ({sides})",
+                sentence=f"the replicas still differ at the end ({sides})",
                 operations=(asked,),
                 value=key,
+                steps=lambda: [
+                    build_step(asked, f"finds {len(by_value)} different states of {key} on its replicas")
+                ],
             )
         )
     if copies is not None and holders and len(holders) < copies:

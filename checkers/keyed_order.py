@@ -24,9 +24,10 @@ from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
-from ..harness.api.results import Result
+from ..harness.api.results import Result, TimelineEntry
 from .log.operations import OPERATIONS
-from .violations import Violation, quote_value, result_from_violations
+from .record_steps import build_send_step
+from .violations import Violation, build_step, quote_value, result_from_violations
 
 
 class RecordDeliveries(msgspec.Struct, frozen=True):
@@ -242,7 +243,17 @@ def _attach_repartitioning(violation: Violation, grown: Sequence[Operation]) -> 
     ]
     if violation.cause is not Cause.SPREAD or not between:
         return violation
-    return msgspec.structs.replace(violation, operations=(first, *between, second, *rest))
+
+    def list_steps() -> list[TimelineEntry]:
+        assert violation.steps is not None
+        sent, *later = violation.steps()
+        return [
+            sent,
+            *(build_step(o, f"grows the topic to {o.invoke.value} partitions") for o in between),
+            *later,
+        ]
+
+    return msgspec.structs.replace(violation, operations=(first, *between, second, *rest), steps=list_steps)
 
 
 Sent = tuple[Operation, RecordDeliveries]
@@ -263,6 +274,18 @@ def _make_key_order_violation(key: str, first: Sent, second: Sent, poll: Operati
         else f"only after that, by process {a_done.first_invoked_poll.process}"
     )
     by = b_done.first_completed_poll if poll is None else poll
+
+    def list_steps() -> list[TimelineEntry]:
+        return [
+            build_send_step(a, a.invoke.value, a_done.partition),
+            build_send_step(b, b.invoke.value, b_done.partition),
+            build_step(by, f"receives {quote_value(b.invoke.value)} from {b_done.partition}"),
+            build_step(
+                poll or a_done.first_invoked_poll,
+                f"receives the earlier {quote_value(a.invoke.value)} from {a_done.partition}",
+            ),
+        ]
+
     return Violation(
         name="key-order-violation",
         where=f"key {key}",
@@ -275,4 +298,5 @@ def _make_key_order_violation(key: str, first: Sent, second: Sent, poll: Operati
         value=b.invoke.value,
         # A log guarantees order only within a partition.
         cause=None if together else Cause.SPREAD,
+        steps=list_steps,
     )

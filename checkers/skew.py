@@ -13,7 +13,8 @@ violation if it is less than the number of acknowledged sends or more than the n
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from ..harness.api.anomalies import Cause, get_anomaly_descriptions
@@ -21,7 +22,7 @@ from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
-from ..harness.api.results import Result
+from ..harness.api.results import Result, TimelineEntry
 from .keyed_order import (
     IndeterminatePolls,
     find_misordered_records,
@@ -31,9 +32,13 @@ from .keyed_order import (
 from .log.retention import Removal, Retention
 from .violations import (
     Violation,
+    build_step,
     describe_key,
+    group_operations_by_key,
+    quote_value,
     result_from_violations,
     select_successful_operations,
+    succeeded_before,
 )
 
 
@@ -132,9 +137,27 @@ def _find_wrong_counts(
                 operations=(total,),
                 value=reported,
                 cause=_explain_shortfall(key, least[key] - reported, removed) if under else None,
+                steps=partial(_explain_count, key, reported, total, sends),
             )
         )
     return found
+
+
+def _explain_count(
+    key: str, count: int, total: Operation, sends: Sequence[Operation]
+) -> Iterator[TimelineEntry]:
+    """Yield a step for each partition that has records of `key`, and then the wrong total."""
+    parts = group_operations_by_key(
+        send
+        for send in sends
+        if str(send.invoke.extra["record_key"]) == key and succeeded_before(send, total)
+    )
+    for partition, part in parts.items():
+        text = f"sends {quote_value(part[-1].invoke.value)} to {partition}, which then has {len(part)} acknowledged records of {key}"
+        yield build_step(part[-1], text)
+    is_part = any(len(part) == count for part in parts.values())
+    only = f", which equals the share of one of its {len(parts)} partitions" if is_part else ""
+    yield build_step(total, f"reads a count of {count} for {key}{only}")
 
 
 def _imbalance_metrics(operations: Sequence[Operation], acknowledged: Sequence[Operation]) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from ..harness.api.formatting import format_value as in_quotes
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
-from ..harness.api.results import NO_FINAL_READ, Result, StepKind, TimelineEntry, Verdict
+from ..harness.api.results import NO_FINAL_READ, Result, StepKind, StepRole, TimelineEntry, Verdict
 from ..harness.api.symptoms import SECONDARY
 from ..harness.histories.fault_intervals import find_fault_intervals
 from ..harness.histories.timeline import RankedEntry, mark_violation
@@ -38,6 +38,10 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     value: Any = None
     cause: Cause | None = None
     is_secondary: bool = False
+    steps: Callable[[], Iterable[TimelineEntry]] | None = None
+    """Returns the steps of the explanation, of which the last breaks the guarantee. It is called only if the
+    violation is reported in full. By default, each of `operations` is a step.
+    """
 
 
 def result_from_violations(
@@ -112,6 +116,21 @@ def operation_events(operation: Operation) -> list[Op]:
 
 def _explain_violation(violation: Violation) -> Explanation:
     operations = violation.operations
+    if violation.steps is not None:
+        steps = [RankedEntry(step) for step in violation.steps()]
+        steps = mark_violation(steps, violation.sentence, steps[:-1][:1])
+    else:
+        steps = _build_default_steps(violation)
+    return Explanation(
+        summary=f"{violation.where}: {violation.sentence}",
+        beats=steps,
+        start=min(o.start for o in operations),
+        end=max(operation_events(o)[-1].time for o in operations),
+    )
+
+
+def _build_default_steps(violation: Violation) -> list[RankedEntry]:
+    operations = violation.operations
     steps = [RankedEntry(describe_operation(operation)) for operation in operations]
     # The history is consistent until the last of these results arrives.
     last = max(
@@ -120,11 +139,25 @@ def _explain_violation(violation: Violation) -> Explanation:
     )
     others = [step for step in steps if step != steps[last]]
     steps[last : last + 1] = mark_violation([steps[last]], violation.sentence, others)
-    return Explanation(
-        summary=f"{violation.where}: {violation.sentence}",
-        beats=steps,
-        start=min(o.start for o in operations),
-        end=max(operation_events(o)[-1].time for o in operations),
+    return steps
+
+
+def build_step(
+    operation: Operation,
+    action: str,
+    *,
+    time: int | None = None,
+    node: str | None = None,
+    decisive: bool = False,
+) -> TimelineEntry:
+    """Return the step `process N <action>`. It is the result of `operation`, unless it has its own `time`."""
+    op = operation_events(operation)[-1] if time is None else operation.invoke
+    return TimelineEntry(
+        op.time if time is None else time,
+        f"process {operation.process} {action}",
+        op=op.index,
+        node=node,
+        role=StepRole.DECISIVE if decisive else msgspec.UNSET,
     )
 
 

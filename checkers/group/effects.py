@@ -10,12 +10,14 @@ See docs/developers/rules.md, judging 7.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Operation
 from ..log.observations import Observations, Partition, Value, format_value
 from ..log.retention import Removal, Retention, Watermarks
 from ..violations import Violation, deduplicate_operations, quote_value
+from .steps import explain_lost_record, explain_repeat
 from .turns import (
     Effect,
     EffectStore,
@@ -68,6 +70,7 @@ def find_lost_records(
             continue
         found += [
             _make_lost_record_violation(
+                turns,
                 seen,
                 partition,
                 offset,
@@ -92,6 +95,7 @@ def find_lost_records(
             is_passed_over = retention.was_passed_over(sent, committed.find_first_above(name, offset, sent))
             found.append(
                 _make_lost_record_violation(
+                    turns,
                     seen,
                     partition,
                     offset,
@@ -143,6 +147,7 @@ def find_records_processed_twice(
             ),
             value=offset,
             cause=cause,
+            steps=partial(explain_repeat, members, effects, store.operation),
         )
         for (partition, offset, _), effects in times.items()
         if len(effects) > 1
@@ -188,6 +193,7 @@ def _last_receiving_poll(
 
 
 def _make_lost_record_violation(
+    turns: Sequence[Turn],
     seen: Observations,
     partition: Partition,
     offset: int,
@@ -218,6 +224,7 @@ def _make_lost_record_violation(
         operations=(*writer, *(() if last is None else (last,)), operation, store.operation),
         value=value,
         cause=Cause.PASSED_OVER if removal is None else removal.cause,
+        steps=partial(explain_lost_record, turns, (partition.name, offset, value), writer, store.operation),
     )
 
 

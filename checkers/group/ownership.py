@@ -19,6 +19,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from ...harness.api.anomalies import Cause
@@ -27,6 +28,7 @@ from ...harness.api.history.history import History
 from ...harness.api.wall_time import find_absences
 from ..real_time import RunningMax, get_end_index, locate_request
 from ..violations import Violation, deduplicate_operations
+from .steps import explain_zombie
 from .turns import (
     Commit,
     Effect,
@@ -238,6 +240,7 @@ def find_zombie_processing(turns: Sequence[Turn], store: EffectStore) -> list[Vi
                 ),
                 value=effect.offset,
                 cause=Cause.UNFENCED,
+                steps=partial(explain_zombie, members, before, effect),
             ),
         )
     return list(found.values())

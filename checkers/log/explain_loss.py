@@ -6,7 +6,8 @@ from typing import Any
 
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op, Operation
-from ...harness.histories.timeline import RankedEntry, fault_entries, mark_violation
+from ...harness.api.results import StepRole, TimelineEntry
+from ...harness.histories.timeline import RankedEntry, fault_entries, find_removal_by_leader, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from ..violations import replica_suffix
 from .cause import describe_cause_of_record_loss, describe_unavailable_replicas
@@ -82,8 +83,17 @@ def explain_lost_write(place: ExplanationContext, finding: AnomalyInstance, ops:
     beats = build_timeline_steps_for_send(place, name, value, writing, loss)
     beats += mark_violation(proof, f"{format_value(value)} is lost", beats[-1:])
     beats += _overwrite_steps(place, name, value, offset)
+    end = None
+    if (
+        loss is None
+        and "removal" in finding.detail
+        and offset is not None
+        and (removal := find_removal_by_leader(replicas.said, offset, writing.start))
+    ):
+        end = removal.time
+        beats.append(RankedEntry(TimelineEntry(end, removal.text, node=removal.node, role=StepRole.DECISIVE)))
     return _build_explanation(
-        place, finding, summary, beats, writing.start, loss, _get_operation_end_time(writing)
+        place, finding, summary, beats, writing.start, loss, _get_operation_end_time(writing), end=end
     )
 
 

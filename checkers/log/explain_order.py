@@ -4,11 +4,14 @@ offset.
 
 from __future__ import annotations
 
+import msgspec
+
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op
 from ...harness.api.results import StepKind, StepRole, TimelineEntry
 from ...harness.histories.timeline import RankedEntry, fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
+from ..violations import build_step
 from .hung_transactions import describe_open_transactions
 from .timeline import (
     ExplanationContext,
@@ -253,7 +256,29 @@ def explain_stuck_last_stable_offset(
         if reading is None
         else mark_violation([completion_step(reading, text)], "a transaction never ends")
     )
-    return _build_explanation(place, finding, summary, beats, ops)
+    explanation = _build_explanation(place, finding, summary, beats, ops)
+    return msgspec.structs.replace(
+        explanation, beats=[*_blocked_write_steps(place, finding), *explanation.beats]
+    )
+
+
+def _blocked_write_steps(place: ExplanationContext, finding: AnomalyInstance) -> list[RankedEntry]:
+    """Return the steps for the write at the last stable offset, and for the first one that it hides."""
+    stable = finding.offset or 0
+    writes = place.seen.partitions[finding.partition].writes
+    placed = sorted((offset, row) for row, offset in enumerate(writes.offset) if offset is not None)
+    blocking = [row for offset, row in placed if offset == stable][-1:]
+    hidden = [row for offset, row in placed if offset > stable and writes.outcome[row] == "ok"][:1]
+    steps = []
+    for row in (*blocking, *hidden):
+        writer = place.seen.operations[writes.operation[row]]
+        text = f"has written {format_value(writes.value[row])} at offset {writes.offset[row]}, "
+        if row in blocking:
+            text += f"in a transaction that stays open in {finding.partition}"
+        else:
+            text += "which read_committed consumers never reach"
+        steps.append(RankedEntry(build_step(writer, text)))
+    return steps
 
 
 def _build_explanation(

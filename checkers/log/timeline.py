@@ -139,6 +139,9 @@ def build_timeline_steps_for_send(
                 f"process {operation.process} never learns whether {format_value(value)} was "
                 f"written{_format_error_suffix(completion.error)}"
             )
+    if outcome == "ok" and offset is None and str(place.context.config.get("acks")) == "0":
+        text = f"process {operation.process} counts {format_value(value)} as acknowledged, without a response (acks=0)"
+        return [*beats, completion_step(operation, text)]
     step = completion_step(operation, text, node)
     if outcome == "ok":
         step = step.annotate(label=f"{format_value(value)} acknowledged{at}")

@@ -297,16 +297,19 @@ class AnomalyExplainer:
     def serialize_non_cycle_anomaly(self, direct: DirectAnomaly) -> dict[str, Any]:
         return {"transactions": self.serialize_transactions(direct.txns)}
 
-    def build_timeline(self, rows: Sequence[int], keys: Sequence[Any] = ()) -> tuple[TimelineEntry, ...]:
+    def build_timeline(
+        self, rows: Sequence[int], keys: Sequence[Any] = (), values: Sequence[Any] = ()
+    ) -> tuple[TimelineEntry, ...]:
         """Return the starts and completions of the transactions in chronological order.
 
-        If `keys` are given, the operations on other keys are only counted.
+        If `keys` or `values` are given, the operations with other ones are only counted.
         """
         t = self._txns
         beats: list[tuple[int, TimelineEntry]] = []
         for row in dict.fromkeys(rows):
             operations = self.get_decoded_transaction(row).operations
-            shown = [each for each in operations if not keys or each[1] in keys][:MAX_MICRO_OPERATIONS_SHOWN]
+            shown = [each for each in operations if not keys or each[1] in keys]
+            shown = [each for each in shown if not values or each[2] in values][:MAX_MICRO_OPERATIONS_SHOWN]
             what = ", ".join(map(_format_micro_operation, shown))
             if len(operations) > len(shown):
                 what += f", … {len(operations) - len(shown)} more"
@@ -335,6 +338,7 @@ class AnomalyExplainer:
         note: str,
         *,
         keys: Sequence[Any] = (),
+        values: Sequence[Any] = (),
         context: Sequence[int] = (),
     ) -> tuple[TimelineEntry, ...]:
         """Return the timeline of an anomaly in which the transaction `culprit` contradicts the others.
@@ -346,7 +350,7 @@ class AnomalyExplainer:
             msgspec.structs.replace(step, role=StepRole.VIOLATION, note=note, conflicts=others)
             if step.op == self._get_last_index(culprit)
             else step
-            for step in self.build_timeline([*rows, *context], keys)
+            for step in self.build_timeline([*rows, *context], keys, values)
         )
 
     def build_cycle_timeline(

@@ -299,7 +299,10 @@ def _build_anomalies(
             "instances": [{"summary": d.sentence} for d in instances],
         }
         rows = [t for direct in instances for t in direct.txns]
-        story = teller.build_direct_timeline(first.txns, int(txns.txn[first.ops[0]]), first.sentence)
+        values = [txns.decode_value(int(txns.value[op])) for op in first.ops]
+        story = teller.build_direct_timeline(
+            first.txns, int(txns.txn[first.ops[0]]), first.sentence, values=values
+        )
         anomaly = build_anomaly(name, first.sentence, rows, inference.directs.counts[name], data, story)
         where = str(txns.keys[int(txns.key[first.ops[0]])])
         found.append(msgspec.structs.replace(anomaly, where=where, out_of=len(txns)))

@@ -204,6 +204,13 @@ class ReadRepaired(msgspec.Struct, frozen=True):
     """The meaning of a node event in which a read writes its result to replicas that may lack it."""
 
 
+class PeerMarked(msgspec.Struct, frozen=True):
+    """The meaning of a node event in which the node's failure detector marks `peer` as alive or down."""
+
+    peer: str
+    is_alive: bool
+
+
 class MembersAgreed(msgspec.Struct, frozen=True):
     """The meaning of a node event in which `members` share the keys from `epoch` on, and none is moving."""
 
@@ -230,6 +237,7 @@ Meaning = (
     | MissedWriteSent
     | VoteCast
     | ReadRepaired
+    | PeerMarked
     | MembersAgreed
 )
 

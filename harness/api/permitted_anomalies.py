@@ -28,7 +28,7 @@ class Cost(msgspec.Struct, frozen=True):
     needs_data_loss: bool = False
     """True if the setting causes these anomalies only after a node has lost data that it had written."""
     note: str = ""
-    """The meaning of `safe`, if the product itself does not accept that value."""
+    """A remark for the blame, such as the meaning of `safe` if the product does not accept that value."""
     is_lag: bool = False
     """True if the setting only exposes the lag of replicas, which cannot explain what they return once they
     have caught up.

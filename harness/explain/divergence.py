@@ -7,8 +7,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ..api.events import DescribedEvent, ReplicasSynchronized, RequestServed, StateReloaded, ValueStored
-from ..api.results import TimelineEntry
+from ..api.events import (
+    DescribedEvent,
+    PeerMarked,
+    ReplicasSynchronized,
+    RequestServed,
+    StateReloaded,
+    ValueStored,
+)
+from ..api.results import StepRole, TimelineEntry
 from ..histories.timeline import RankedEntry
 
 DIVERGENCE_ANOMALIES = frozenset({"divergence", "under-replication"})
@@ -18,6 +25,8 @@ class Divergence(NamedTuple):
     since: int
     """The time from which the replicas differed, in nanoseconds since the run began."""
     beats: Sequence[RankedEntry]
+    down_since: int | None = None
+    """The time from which the coordinator of the missed write had considered the stale replica down."""
 
 
 def explain_replica_divergence(
@@ -26,8 +35,8 @@ def explain_replica_divergence(
     """Explain why the replica nodes listed in `asked` ended the run with different values for the key
     `subject`. Return None if their values agree.
 
-    `said` are the events for the key, and `everywhere` the node-wide events (disk reloads and anti-entropy
-    comparisons). Both are sorted by time and end when the replicas were read.
+    `said` are the events for the key, and `everywhere` the node-wide events (disk reloads, failure
+    detection and anti-entropy). Both are sorted by time and end when the replicas were read.
     """
     last = _find_final_replica_values(subject, asked, said, everywhere)
     versions = {what for what, _ in last.values() if what}
@@ -48,13 +57,15 @@ def explain_replica_divergence(
         if what != newest:
             text += ", and keeps that value until the end" if what else ", and receives no further value"
         beats.append(RankedEntry(TimelineEntry(one.time, text, node=node)))
-    beats += [
-        RankedEntry(TimelineEntry(one.time, one.text, node=one.node))
+    acks = [
+        one
         for one in said
         if isinstance(one.meaning, RequestServed)
         and one.meaning.changed
         and newest in one.meaning.replicas.values()
     ]
+    beats += [RankedEntry(TimelineEntry(one.time, one.text, node=one.node)) for one in acks]
+    down_since = None
     behind = {node for node, (what, _) in last.items() if what != newest}
     for one in reversed(everywhere):
         if one.time > since and isinstance(one.meaning, ReplicasSynchronized):
@@ -63,8 +74,32 @@ def explain_replica_divergence(
                 text = f"{one.text}; {subject} still differs"
                 beats.append(RankedEntry(TimelineEntry(one.time, text, node=one.node)))
                 break
+    else:
+        had_it = {
+            one.node for one in said if isinstance(one.meaning, ValueStored) and one.meaning.what == newest
+        }
+        if acks and (stale := min(behind - had_it, default=None)):
+            text = f"{stale} misses this write, and no repair brings it"
+            if down := _find_down_mark(everywhere, acks[0], stale):
+                down_since = down.time
+                text = f"{stale}, which {down.node} still considers down, misses this write, and no repair brings it"
+                beats.append(RankedEntry(TimelineEntry(down.time, down.text, node=down.node)))
+            beats.append(RankedEntry(TimelineEntry(acks[0].time, text, node=stale, role=StepRole.DECISIVE)))
     before = [one.time for one in said if isinstance(one.meaning, ValueStored) and one.time < since]
-    return Divergence(before[-1] + 1 if before else since, beats)
+    return Divergence(before[-1] + 1 if before else since, beats, down_since)
+
+
+def _find_down_mark(
+    events: Sequence[DescribedEvent], ack: DescribedEvent, peer: str
+) -> DescribedEvent | None:
+    """Return the event in which the node of `ack` marked `peer` as down, if that still held at `ack`."""
+    for event in reversed(events):
+        if event.node == ack.node and event.time <= ack.time:
+            if isinstance(event.meaning, StateReloaded):
+                break
+            if isinstance(event.meaning, PeerMarked) and event.meaning.peer == peer:
+                return None if event.meaning.is_alive else event
+    return None
 
 
 def _find_final_replica_values(

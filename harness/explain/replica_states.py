@@ -172,11 +172,13 @@ def did_return_value(said: Iterable[DescribedEvent], node: str, what: str) -> bo
     )
 
 
-def explain_read_sources(said: Sequence[DescribedEvent], answer: DescribedEvent) -> list[RankedEntry]:
+def explain_read_sources(
+    said: Sequence[DescribedEvent], answer: DescribedEvent, *, is_merged: bool = False
+) -> list[RankedEntry]:
     """Return timeline steps that show where each version of a value that a read returned came from.
 
     That is the acknowledgement of its write or, if the write was never acknowledged, the first replica that
-    stored it.
+    stored it. `is_merged` is true if the value is known to combine several writes.
     """
     assert isinstance(answer.meaning, RequestServed)
     beats: list[RankedEntry] = []
@@ -199,7 +201,8 @@ def explain_read_sources(said: Sequence[DescribedEvent], answer: DescribedEvent)
                 )
             )
             continue
-        text = f"{first.text}, a write that was never acknowledged"
+        origin = "which no single write has" if is_merged else "a write that was never acknowledged"
+        text = f"{first.text}, {origin}"
         beats.append(RankedEntry(TimelineEntry(first.time, text, node=first.node)))
         # A repair is logged after it arrives. If several nodes sent one at that time, the source is
         # ambiguous.

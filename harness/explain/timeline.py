@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from ..api.anomalies import Cause
 from ..api.checker import CheckContext
 from ..api.events import (
     ClientHost,
@@ -22,6 +23,7 @@ from ..api.events import (
     Holds,
     IncrementApplied,
     IncrementForwarded,
+    PeerMarked,
     RecordsRemoved,
     ReplicasSynchronized,
     RequestServed,
@@ -32,6 +34,7 @@ from ..api.events import (
     describe_events,
     get_event_kind,
 )
+from ..api.expiry import ADVANCE_TIME
 from ..api.formatting import join_names_as_english_list
 from ..api.history.history import History
 from ..api.history.ops import AS_LEADER, Operation
@@ -42,9 +45,11 @@ from ..histories.timeline import (
     ESSENTIAL,
     TELLING,
     RankedEntry,
+    build_fault_steps,
     build_short_timeline,
     drop_unrelated_faults,
     fault_entries,
+    find_removal_by_leader,
 )
 from . import counters, divergence
 from .groups import group_entries, mark_generation_resets
@@ -73,6 +78,8 @@ GROUP_ANOMALIES = frozenset({"dual-ownership", "offset-regression"})
 """Anomalies that are caused by group coordinators, for which changes of partition leaders are only
 background.
 """
+CLIENT_CAUSES = frozenset({Cause.PASSED_OVER, Cause.AT_LEAST_ONCE, Cause.UNFENCED, Cause.SPREAD})
+"""The causes that the steps of the clients show by themselves."""
 SIBLING = re.compile(r"[^\s\[\]]+")
 GROUP = "group"
 RING = "ring"
@@ -168,6 +175,7 @@ class _TimelineBuilder:
         self._said: dict[str, list[DescribedEvent]] = {}
         self._ended: dict[str, int] = {}
         """Maps a transactional id to the time at which its last transaction was committed or aborted."""
+        self._decisions: dict[str, list[DescribedEvent]] = {}
         self._reloads: list[DescribedEvent] = []
         self._compared: list[DescribedEvent] = []
         self._groups: list[DescribedEvent] = []
@@ -185,11 +193,13 @@ class _TimelineBuilder:
         for said in describe_events(context.system, context.events, details=subjects):
             if isinstance(said.meaning, Transacts) and said.meaning.stage in ("decided", "over"):
                 self._ended[said.meaning.id] = said.time
+                if said.meaning.stage == "decided":
+                    self._decisions.setdefault(said.meaning.id, []).append(said)
             if isinstance(said.meaning, StateReloaded):
                 self._reloads.append(said)
             elif isinstance(said.meaning, VoteCast):
                 self._votes.setdefault((said.meaning.subject, said.meaning.epoch), []).append(said)
-            elif isinstance(said.meaning, ReplicasSynchronized):
+            elif isinstance(said.meaning, ReplicasSynchronized | PeerMarked):
                 self._compared.append(said)
             elif isinstance(said.meaning, Holds) and said.meaning.role == "leader" and not said.subject:
                 self._leaders.append(said)
@@ -251,7 +261,8 @@ class _TimelineBuilder:
                 whole = _select_events_up_to_time((*self._reloads, *self._compared), end)
                 of_it = _select_events_up_to_time(self._said.get(subject, ()), end)
                 if parted := divergence.explain_replica_divergence(subject, asked, of_it, whole):
-                    faults_from = start = min(start, parted.since)
+                    start = min(start, parted.since)
+                    faults_from = min(start, parted.down_since or start)
                     beats += parted.beats
         for subject in subjects:
             if anomaly.name in (counters.MISSING, counters.TOO_MANY):
@@ -273,7 +284,9 @@ class _TimelineBuilder:
                     nodes.add(served.node)
                     answers.add(served.text)
                     if isinstance(served.meaning, RequestServed) and not served.meaning.changed:
-                        beats += explain_read_sources(self._said.get(subject, ()), served)
+                        beats += explain_read_sources(
+                            self._said.get(subject, ()), served, is_merged=anomaly.name == "mixed-row"
+                        )
                     if isinstance(served.meaning, RequestServed) and served.meaning.by:
                         leading.add(served.meaning.by)
             for described in self._said.get(subject, ()):
@@ -307,6 +320,8 @@ class _TimelineBuilder:
         beats += [_convert_event_to_timeline_step(vote, COLOUR) for vote in votes]
         if anomaly.name == HANGING_TRANSACTION_ANOMALY:
             beats += [beat for subject in subjects for beat in self._find_hanging_transactions(subject)]
+        if anomaly.name == "torn-txn":
+            beats += [step for operation in operations for step in self._find_decision(operation)]
         if anomaly.name == LOST_SIBLING_ANOMALY and operations:
             beats += [
                 b
@@ -340,6 +355,10 @@ class _TimelineBuilder:
                 *(_link_violation(beat, example[-1]) for beat in beats if beat.weight != COLOUR),
                 *example,
             ]
+        # If a server may be at fault, any event can matter.
+        is_permitted = anomaly.permitted_by is not None and proof is None and not self._program
+        if is_permitted and (focus := self._focus_on_cause(anomaly, beats, subjects, offsets)):
+            beats, end = focus
         beats += fault_entries(faults, faults_from, end, concerned=nodes | leaders_read)
         steps = [
             beat.moment
@@ -355,6 +374,10 @@ class _TimelineBuilder:
                 _convert_event_to_timeline_step(self._find_annotated_ack(described), ESSENTIAL)
                 for described in shown
             ]
+        if is_permitted:
+            # Without the advance of time, an expiry after a few seconds makes no sense.
+            advances = [each for each in faults if each.kind == ADVANCE_TIME and start <= each.start <= end]
+            beats += [RankedEntry(build_fault_steps(each)[0]) for each in advances[:1]]
         story = build_short_timeline(beats)
         data = dict(anomaly.data)
         if steps:
@@ -368,6 +391,42 @@ class _TimelineBuilder:
         if proof is None or anomaly.allowed:
             return explained
         return msgspec.structs.replace(explained, blame=Blame.SERVER, permitted_by=None, proof=proof.clause)
+
+    def _focus_on_cause(
+        self, anomaly: Anomaly, beats: Sequence[RankedEntry], subjects: Sequence[str], offsets: Sequence[int]
+    ) -> tuple[list[RankedEntry], int] | None:
+        """Return the steps without routine events and those that follow the cause, and the time of the
+        cause. Return None if that is unknown.
+        """
+        own = [RankedEntry(step) for step in anomaly.story]
+        start = anomaly.story[0].time
+        if anomaly.cause == Cause.RETENTION and anomaly.name == "consume-lost" and offsets:
+            if removal := find_removal_by_leader(self._said.get(subjects[0], ()), offsets[0], start):
+                text = f"{removal.text} (this removes offset {offsets[0]})"
+                return [*own, RankedEntry(TimelineEntry(removal.time, text, node=removal.node))], removal.time
+        elif len(own) > 1 and (anomaly.cause in CLIENT_CAUSES or anomaly.name == HANGING_TRANSACTION_ANOMALY):
+            # The last step only reveals what the others did.
+            end = next(
+                (step.time for step in anomaly.story if step.role == StepRole.DECISIVE),
+                anomaly.story[-2].time,
+            )
+            return [
+                beat
+                for beat in beats
+                if beat.weight == ESSENTIAL or (beat.weight == TELLING and start <= beat.moment.time <= end)
+            ], end
+        return None
+
+    def _find_decision(self, transaction: Operation) -> list[RankedEntry]:
+        """Return the step in which the coordinator decided the outcome of a `txn` operation."""
+        if transaction.f != "txn" or (done := transaction.completion) is None:
+            return []
+        name = done.extra.get("transactional_id", f"txn-{transaction.invoke.key}")
+        decisions = _select_events_in_time_range(self._decisions.get(name, ()), transaction.start, done.time)
+        if len(decisions) != 1 or done.extra.get("commit_asked", True):
+            return [_convert_event_to_timeline_step(each, TELLING) for each in decisions]
+        text = f"{decisions[0].text}; process {transaction.process} has not requested a commit"
+        return [RankedEntry(TimelineEntry(decisions[0].time, text, node=decisions[0].node))]
 
     def _is_final_transfer(self, beat: RankedEntry) -> bool:
         return beat.weight == TELLING and 0 < self._main_end_ns < beat.moment.time

@@ -131,6 +131,8 @@ def get_last_fault_end_time(history: History) -> int | None:
 def _build_outage_from_fault_event(op: Op, injecting_ns: int) -> Outage:
     links = op.value.get("links")
     params = op.value.get("params")
+    if isinstance(params, dict) and "action" in op.value:
+        params = {**params, "action": op.value["action"]}  # The schedule may have left it to chance.
     return Outage(
         index=op.index,
         kind=op.f,

@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from ..api.events import DescribedEvent, Holds, RecordsRemoved
 from ..api.expiry import ADVANCE_TIME
 from ..api.formatting import format_seconds
 from ..api.results import StepKind, StepRole, TimelineEntry
@@ -221,6 +222,23 @@ def drop_unrelated_faults(
         or fault.fault_kind_definition.changes_cluster
         or any(bystanders.isdisjoint(link) for link in fault.links)
     ]
+
+
+def find_removal_by_leader(
+    events: Iterable[DescribedEvent], offset: int, since: int
+) -> DescribedEvent | None:
+    """Return the event of a partition in which its leader removed `offset`. A follower may remove it
+    earlier, but consumers can read it until then.
+    """
+    leader = None
+    for event in events:
+        match event.meaning:
+            case Holds(role="leader", holder=holder):
+                leader = holder
+            case RecordsRemoved() as removed if event.node == leader and event.time >= since:
+                if removed.contains_offset(offset):
+                    return event
+    return None
 
 
 def find_active_faults(faults: Sequence[Outage], start: int, end: int) -> tuple[int, ...]:

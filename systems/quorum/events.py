@@ -13,6 +13,7 @@ from ...harness.api.events import (
     Meaning,
     MembersAgreed,
     MissedWriteSent,
+    PeerMarked,
     ReadRepaired,
     ReplicasSynchronized,
     RequestServed,
@@ -61,10 +62,16 @@ class PeerAlive(Event, tag="peer-alive"):
     words = "{node} marks {peer} as alive"
     peer: str
 
+    def get_meaning(self, node: str) -> Meaning:
+        return PeerMarked(self.peer, is_alive=True)
+
 
 class PeerDown(Event, tag="peer-down"):
     words = "{node} marks {peer} as down"
     peer: str
+
+    def get_meaning(self, node: str) -> Meaning:
+        return PeerMarked(self.peer, is_alive=False)
 
 
 # Reads and writes.

@@ -11,6 +11,9 @@ from .guarantee import quorums_overlap
 from .replication import Replication
 
 _MISSING_DATA = (Cause.GONE, Cause.STALE_COPY)
+_NO_HINTS = (
+    "hinted.handoff.enabled=false turns off the other repair, which replays the writes that a node missed"
+)
 
 
 def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:
@@ -20,6 +23,8 @@ def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Itera
     if config["conflict"] != "raft":
         yield from _list_empty_replica_anomalies(config, strain)
         if not quorums_overlap(config):
+            if quorums_overlap({**config, "client.remote.failover": False}):
+                yield Cost("client.remote.failover", True, False, (Cause.STALE_COPY,))
             lower = min(levels, key=lambda name: replication.count_responses(levels[name]))
             yield Cost(lower, levels[lower], "QUORUM", (Cause.STALE_COPY,))
         if config["sloppy.quorum"]:
@@ -35,10 +40,11 @@ def list_permitted_anomalies(config: Mapping[str, Any], strain: Strain) -> Itera
     if config["tombstone.gc"] == "time":
         yield Cost("tombstone.gc", "time", "repair", ("resurrected-delete", "resurrected-element"))
     if int(config["anti.entropy.interval.ms"]) <= 0:
-        yield Cost("anti.entropy.interval.ms", 0, 1_000, ("divergence",))
+        note = "" if config["hinted.handoff.enabled"] else _NO_HINTS
+        yield Cost("anti.entropy.interval.ms", 0, 1_000, ("divergence",), note=note)
         if not config["hinted.handoff.enabled"] or int(config["max.hint.window.ms"]) < strain.lasted_ms / 2:
             # Otherwise hints repair a node that was down, because no node is down for most of a run.
-            yield Cost("anti.entropy.interval.ms", 0, 1_000, ("under-replication",))
+            yield Cost("anti.entropy.interval.ms", 0, 1_000, ("under-replication",), note=note)
     if strain.without_disk and int(config["replication.factor"]) == 1:
         # With one replica, every level of write.quorum is the same.
         yield Cost("replication.factor", 1, 3, (Cause.GONE,))

@@ -33,6 +33,9 @@ class AdminAction(FaultKind):
     befell = "{who} ran an admin action"
     ends = "the admin action at {who} is over"
 
+    def get_start_template(self, params: Mapping[str, Any]) -> str:
+        return "the admin action {action} is run at {who}" if params.get("action") else self.begins
+
     def supports_system(self, system: System) -> bool:
         return bool(system.admin_actions)
 
