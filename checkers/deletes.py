@@ -20,24 +20,30 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import islice
 from typing import Any
+
+import msgspec
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
-from ..harness.api.results import Result
+from ..harness.api.results import Result, TimelineEntry
 from ..harness.api.settings import Scope
 from .elements import SetHistory
 from .unwritten_reads import find_reads_of_unwritten_values
 from .violations import (
     Violation,
+    build_step,
     describe_key,
+    describe_operation,
     find_proving_read,
     find_writes_not_followed_by_read,
     group_operations_by_key,
+    operation_events,
     quote_value,
     replica_suffix,
     result_from_violations,
@@ -110,9 +116,12 @@ class DeletesChecker(Checker):
             ).items():
                 own = removes.get(element, [])
                 judged += len(own)
-                found += _find_read_of_deleted_value(
+                for each in _find_read_of_deleted_value(
                     "resurrected-element", describe_key(key, "set"), element, adds, own, reads, having
-                )
+                ):
+                    found.append(
+                        msgspec.structs.replace(each, steps=partial(_explain_element, each, operations))
+                    )
         finals = select_successful_operations(every, "final-read")
         deleted = select_successful_operations(every, "delete", "remove")
         doubt = None
@@ -186,6 +195,26 @@ def _find_read_of_deleted_value(
             )
         ]
     return []
+
+
+def _explain_element(violation: Violation, operations: Sequence[Operation]) -> list[TimelineEntry]:
+    """Return the steps of an element that came back, with an update that overlapped its removal."""
+    add, remove, *between, read = violation.operations
+    rivals = [
+        each
+        for each in select_operations_not_failed(operations, "add", "remove")
+        if each is not remove
+        and operation_events(each)[-1].index > remove.invoke.index
+        and not succeeded_before(remove, each)
+    ]
+    return [
+        *map(describe_operation, (remove, add, *between)),
+        *(
+            build_step(each, f"concurrently calls {each.f} {quote_value(each.invoke.value)}", time=each.start)
+            for each in rivals[:1]
+        ),
+        build_step(read, f"reads a set that has {quote_value(violation.value)}"),
+    ]
 
 
 def _check_elements(key: Any, operations: Sequence[Operation]) -> list[Violation]:

@@ -35,7 +35,6 @@ from .violations import (
     build_step,
     describe_key,
     group_operations_by_key,
-    quote_value,
     result_from_violations,
     select_successful_operations,
     succeeded_before,
@@ -153,7 +152,7 @@ def _explain_count(
         if str(send.invoke.extra["record_key"]) == key and succeeded_before(send, total)
     )
     for partition, part in parts.items():
-        text = f"sends {quote_value(part[-1].invoke.value)} to {partition}, which then has {len(part)} acknowledged records of {key}"
+        text = f"sends the last of the {len(part)} records of {key} in {partition}"
         yield build_step(part[-1], text)
     is_part = any(len(part) == count for part in parts.values())
     only = f", which equals the share of one of its {len(parts)} partitions" if is_part else ""

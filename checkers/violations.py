@@ -39,8 +39,8 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     cause: Cause | None = None
     is_secondary: bool = False
     steps: Callable[[], Iterable[TimelineEntry]] | None = None
-    """Returns the steps of the explanation, of which the last breaks the guarantee. It is called only if the
-    violation is reported in full. By default, each of `operations` is a step.
+    """Returns the steps of the explanation, of which the last breaks the guarantee and contradicts the first.
+    It is called only if the violation is reported in full. By default, each of `operations` is a step.
     """
 
 

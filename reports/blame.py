@@ -38,12 +38,14 @@ def explain_invalid_verdict(
     blamed = {str(anomaly.get("blame")) for anomaly in anomalies}
     if blamed == {"configuration"}:
         return (
-            "The run is still invalid: clients saw incorrect data. No server misbehaved, "
-            "but these settings allow the anomaly."
+            "The run is still invalid: the anomaly occurred. No server misbehaved, "
+            "but these settings allow it."
         )
+    if blamed == {"workload"}:
+        return "The servers' guarantee does not cover what the application does with the data."
     if blamed == {"harness"} and all(map(describe_exceeded_tolerance, anomalies)):
         return (
-            "The run is still invalid: clients saw incorrect data. No server or setting is to blame, "
+            "The run is still invalid: the anomaly occurred. No server or setting is to blame, "
             "because the faults were more than the system must survive."
         )
     if promise and not guarantees_anything and "server" in blamed:

@@ -78,6 +78,9 @@ def _format_lag_series_as_svg_points(series: Sequence[tuple[int, int]], end_us: 
             points.append(f"{x:.1f},{HEIGHT - before * HEIGHT / top:.1f}")
         points.append(f"{x:.1f},{y:.1f}")
         before = value
+    if (last := series[-1][1]) != before:
+        # A consumer may catch up within the last bucket.
+        points.append(f"{max(highest) * WIDTH / POINTS:.1f},{HEIGHT - last * HEIGHT / top:.1f}")
     return " ".join(points)
 
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..harness.api.failures import SIGNATURE
+from ..harness.api.settings import format_setting_value
 from ..harness.run.checking.advice import read_remarks
 from .blame import is_unstated
 from .remedies import find_advice_for_unknown_verdict
@@ -48,6 +50,8 @@ def suggest_next_step(
         if spec.get("nemesis") == "none" and not (spec.get("schedule") or {}).get("faults"):
             return "This run had no faults. Add `--nemesis any` to the command below."
         return "One run samples few schedules. Add `--seeds 20` to the command below."
+    if format_safe_command(violations, result):
+        return "Run the fixed command below with `--seeds 10`, to test the change in more runs."
     first = violations[0].witnesses[0] if violations and violations[0].witnesses else None
     confirm = result.get("confirm")
     # A finding of a model should be confirmed before its workaround is applied.
@@ -79,3 +83,24 @@ def suggest_next_step(
         "Run `chaos shrink` on this directory to find the fewest faults that cause it, "
         "or `chaos report --markdown` to write a bug report."
     )
+
+
+def format_safe_command(violations: Sequence[Group], result: Mapping[str, Any]) -> str:
+    """Return the run's command with the settings that prevented its first violation in a rerun, or ""."""
+    fix = violations[0].witnesses[0].tested_fix if violations and violations[0].witnesses else {}
+    command = str(result.get("repro"))
+    if not fix or not command.startswith("chaos test "):
+        return ""
+    try:
+        given = shlex.split(command)
+    except ValueError:
+        return ""
+    words: list[str] = []
+    for word in given:
+        if words[-1:] == ["--set"] and word.partition("=")[0] in fix:
+            words.pop()
+        else:
+            words.append(word)
+    for name, value in fix.items():
+        words += ["--set", f"{name}={format_setting_value(value)}"]
+    return shlex.join(words)

@@ -29,6 +29,8 @@ class Strip(msgspec.Struct, frozen=True):
     """The percentage of the time without an owner."""
     longest_ms: float
     times: int
+    start: float = 0.0
+    """The position of the first assignment, from which the share is measured."""
 
 
 class Ownership(msgspec.Struct, frozen=True):
@@ -49,8 +51,12 @@ def build_ownership_chart(results: Sequence[Mapping[str, Any]], end_us: int) -> 
     if not isinstance(sums, Mapping) or not isinstance(pauses, Mapping) or not sums:
         return None
     try:
+        spans = dict(measures.get("ownership_measured_ms") or {})
+        end_us = max(1, round(max((end * US_PER_MS for _, end in spans.values()), default=end_us)))
         strips = [
-            _build_chart_row_for_partition(str(name), of, pauses.get(name) or (), end_us)
+            _build_chart_row_for_partition(
+                str(name), of, pauses.get(name) or (), spans.get(name, [0])[0], end_us
+            )
             for name, of in sums.items()
         ]
     except (TypeError, ValueError, KeyError):
@@ -59,7 +65,7 @@ def build_ownership_chart(results: Sequence[Mapping[str, Any]], end_us: int) -> 
 
 
 def _build_chart_row_for_partition(
-    name: str, of: Mapping[str, Any], pauses: Sequence[Sequence[float]], end_us: int
+    name: str, of: Mapping[str, Any], pauses: Sequence[Sequence[float]], start_ms: float, end_us: int
 ) -> Strip:
     scale = WIDTH * US_PER_MS / end_us
     return Strip(
@@ -68,4 +74,5 @@ def _build_chart_row_for_partition(
         round(100 * float(of["share"]), 1),
         float(of["longest_ms"]),
         int(of["times"]),
+        round(start_ms * scale, 1),
     )

@@ -28,7 +28,7 @@ from .hazards import read_hazards
 from .impact import list_caveats, list_impact_lines
 from .lag import Lag, build_lag_chart
 from .lanes import Lane, build_lanes
-from .next_step import REPLAY_STATE, suggest_next_step
+from .next_step import REPLAY_STATE, format_safe_command, suggest_next_step
 from .operations import OUTCOMES, Columns, encode_as_json_text, encode_operations_as_columns, truncate_text
 from .ownership import Ownership, build_ownership_chart
 from .run_directory import Run
@@ -142,6 +142,9 @@ class Page(msgspec.Struct, frozen=True):
     """The distinct advice for the violations, and then the checkers' remarks."""
     not_shown: list[UnshownHazard] = []
     caveats: list[str] = []
+    broken: str = ""
+    """The guarantee that the first violation breaks."""
+    safe_command: str = ""
 
 
 def build_report_template_data(run: Run) -> Page:
@@ -201,6 +204,8 @@ def build_report_template_data(run: Run) -> Page:
         not_shown=read_hazards(result),
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
+        broken=violations[0].guarantee if violations else "",
+        safe_command=format_safe_command(violations, result),
         all_the_same=explain_invalid_verdict(
             str(result.get("promise") or ""),
             [a for a in anomalies if verdict == "invalid" and not a.get("allowed")],

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from ..harness.api.advice import Advice
-from ..harness.api.anomalies import severity_sort_key
+from ..harness.api.anomalies import get_anomaly_definition, severity_sort_key
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import StepKind, StepRole
 from ..harness.run.checking.advice import read_advice
@@ -127,6 +127,8 @@ class Witness(msgspec.Struct, frozen=True):
     narrow_diagram: Diagram | None = None
     has_safe_setting: bool = False
     """True if the blame names a setting and its safe value."""
+    tested_fix: dict[str, Any] = {}
+    """The settings with which a rerun did not show the anomaly."""
 
 
 class Group(msgspec.Struct, frozen=True):
@@ -140,6 +142,10 @@ class Group(msgspec.Struct, frozen=True):
     witnesses: list[Witness]
     others: list[tuple[int, str]]
     """(number, summary) of the anomalies that are not shown in full."""
+
+    @property
+    def guarantee(self) -> str:
+        return get_anomaly_definition(self.name).guarantee
 
 
 class Evidence(msgspec.Struct, frozen=True):
@@ -232,7 +238,9 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
     start, end = choose_zoom_range_for_anomaly([s.time for s in story] or [0])
     where = None if anomaly.get("where") is None else str(anomaly["where"])
     setting = anomaly.get("permitted_by")
+    rerun = anomaly.get("weighed") or {}
     return Witness(
+        tested_fix=dict(rerun["safe"]) if rerun.get("silent") else {},
         number=number,
         name=str(anomaly.get("name", "?")),
         summary=str(anomaly.get("summary", "")),

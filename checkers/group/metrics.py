@@ -11,7 +11,7 @@ from typing import Any
 
 from ...harness.api.history.ops import Process
 from .turns import EffectStore, Turn
-from .unowned_time import longest_unowned_periods, measure_unowned
+from .unowned_time import find_measured_spans, longest_unowned_periods, measure_unowned
 
 NS_PER_MS = 1_000_000
 
@@ -32,6 +32,7 @@ def compute_group_metrics(turns: Sequence[Turn], store: EffectStore) -> dict[str
         "idle_members": count_idle_members(turns),
         "without_a_reader": measure_delivery_gaps(turns),
         "without_an_owner": measure_unowned(turns),
+        "ownership_measured_ms": find_measured_spans(turns),
         "pauses_without_an_owner": longest_unowned_periods(turns),
     }
 

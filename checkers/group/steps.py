@@ -57,7 +57,7 @@ def explain_repeat(members: Members, effects: Sequence[Effect], read: Operation)
 
 def explain_zombie(members: Members, owner: Effect, zombie: Effect) -> Iterator[TimelineEntry]:
     for effect, role in ((owner, "new"), (zombie, "former")):
-        what = f"offset {effect.offset} of {effect.partition} as the {role} owner, of generation {effect.generation}"
+        what = f"offset {effect.offset} as the {role} owner, in generation {effect.generation}"
         if not (steps := list(_build_processing_steps(members, effect, what))):
             # A background worker processes records between the member's operations.
             steps = [TimelineEntry(_get_time(effect), f"process {effect.process} processes {what}")]

@@ -24,10 +24,10 @@ def measure_unowned(turns: Sequence[Turn]) -> dict[str, dict[str, float]]:
     Time before a partition's first assignment is not counted.
     """
     found: dict[str, dict[str, float]] = {}
-    for partition, (whole_ms, pauses) in _unowned_periods(turns).items():
+    for partition, ((first_ms, last_ms), pauses) in _unowned_periods(turns).items():
         lengths = [end - begin for begin, end in pauses]
         found[partition] = {
-            "share": round(sum(lengths) / whole_ms, 4),
+            "share": round(sum(lengths) / (last_ms - first_ms), 4),
             "longest_ms": round(max(lengths, default=0.0), 1),
             "times": len(lengths),
         }
@@ -47,14 +47,21 @@ def longest_unowned_periods(turns: Sequence[Turn]) -> dict[str, list[list[float]
     }
 
 
-def _unowned_periods(turns: Sequence[Turn]) -> dict[str, tuple[float, list[Span]]]:
-    """Return, for each partition, the time elapsed since it was first assigned and the intervals in which
+def find_measured_spans(turns: Sequence[Turn]) -> dict[str, list[float]]:
+    """Return, per partition, the start and the end of the time that its share refers to, in milliseconds."""
+    return {
+        partition: [round(ms, 1) for ms in span] for partition, (span, _) in _unowned_periods(turns).items()
+    }
+
+
+def _unowned_periods(turns: Sequence[Turn]) -> dict[str, tuple[Span, list[Span]]]:
+    """Return, for each partition, the span since it was first assigned and the intervals in which
     no consumer group member owned it.
     """
     load = [turn for turn in turns if turn.operation.invoke.extra.get("plan") != "drain"]
     until_ms = max((_get_poll_cycle_end_ms(turn) for turn in load), default=0.0)
     return {
-        partition: (until_ms - spans[0][0], find_ownership_gaps(spans, until_ms))
+        partition: ((spans[0][0], until_ms), find_ownership_gaps(spans, until_ms))
         for partition, spans in sorted(find_partition_ownership_spans(load, until_ms).items())
         if until_ms > spans[0][0]
     }

@@ -140,7 +140,7 @@ def build_timeline_steps_for_send(
                 f"written{_format_error_suffix(completion.error)}"
             )
     if outcome == "ok" and offset is None and str(place.context.config.get("acks")) == "0":
-        text = f"process {operation.process} counts {format_value(value)} as acknowledged, without a response (acks=0)"
+        text = f"process {operation.process} counts {format_value(value)} as written, without a response"
         return [*beats, completion_step(operation, text)]
     step = completion_step(operation, text, node)
     if outcome == "ok":

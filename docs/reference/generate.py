@@ -23,9 +23,12 @@ from chaos_harness.checkers.app.causes.table import load_table
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import TABLE, checker_anomalies
 from chaos_harness.harness.api.fault_kind import fault_kinds
+from chaos_harness.harness.api.formatting import join_names_as_english_list
 from chaos_harness.harness.api.published_bugs import PublishedBug
 from chaos_harness.harness.api.settings import Setting, format_setting_value
 from chaos_harness.harness.api.spec import list_user_settable_spec_fields
+from chaos_harness.harness.audit.cassandra.config import rules as cassandra_rules
+from chaos_harness.harness.audit.kafka.config import defaults as kafka_defaults
 from chaos_harness.harness.campaign import exit_codes
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.explore import steps
@@ -301,18 +304,18 @@ SETTINGS = """\
 Change a setting with `--set KEY=VALUE`. Each system uses its own setting names; for example, the bundled
 broker uses Kafka's names. A setting that several components share is listed only under the first of them,
 with the defaults of all.
-This page leaves the settings and profiles of the bundled systems and of the workloads to
-`chaos list settings --system NAME --workload NAME` and `chaos list profiles`."""
-BUNDLED_SYSTEMS = ("broker", "quorum")
+`chaos list settings --system NAME --workload NAME` prints the settings of one test."""
 
 
 def _render_settings() -> str:
     parts = ["# Workloads and settings", _render_workloads(), "## Settings", SETTINGS]
     listed: set[str] = set()
     for name, system in _load_plugins("systems").items():
-        if name not in BUNDLED_SYSTEMS:
-            parts.append(_format_settings(f"System `{name}`", system.settings, listed))
-            parts.append(_format_profiles(name, system.profiles))
+        parts.append(_format_settings(f"System `{name}`", system.settings, listed))
+        parts.append(_format_profiles(name, system.profiles))
+    for name, workload in _load_plugins("workloads").items():
+        if name not in registry.list_names("front_ends"):
+            parts.append(_format_settings(f"Workload `{name}`", workload.settings, listed))
     parts.append(_format_settings("Harness", harness_settings.SETTINGS, listed))
     for name, backend in _load_plugins("backends").items():
         parts.append(_format_settings(f"Backend `{name}`", backend.settings, listed))
@@ -601,20 +604,49 @@ def _make_bug_row(bug: PublishedBug) -> tuple[str, ...]:
 
 def _render_hazards(name: str) -> str:
     system = registry.load("systems", name)
+    defaults = {setting.name: setting.default for setting in system.settings}
     rows = []
     for row in system.hazards.rows:
-        value = row.settings.get(row.setting)
+        setting = f"{row.setting}={format_setting_value((defaults | row.settings)[row.setting])}"
+        if row.default:
+            default = row.default
+        elif row.setting in defaults:
+            default = _look_up_default(name, row.equivalent or setting, row.unless)
+        else:
+            default = "No: the application decides."
         command = row.format_command(name)
         rows.append(
             (
-                f"`{row.setting}` (default)"
-                if value is None
-                else f"`{row.setting}={format_setting_value(value)}`",
+                f"`{setting}`",
+                default,
                 f"`{row.expect[0]}`: {row.effect}",
                 f"`{command}`" if command else "No nemesis is known to show it.",
             )
         )
-    return _format_table(("Setting", "Anomaly", "Command"), rows)
+    product = "Kafka" if name == "broker" else "Cassandra"
+    return _format_table(("Setting", f"Default in {product}?", "Anomaly", "Command"), rows)
+
+
+def _look_up_default(system: str, setting: str, unless: Mapping[str, object]) -> str:
+    """State whether `NAME=VALUE` is the product's default, according to the tables of `chaos audit`."""
+    name, _, value = setting.partition("=")
+    if system == "quorum":
+        default = cassandra_rules.RULES[name].default
+    else:
+        rule = kafka_defaults.RULES[name]
+        default = rule.default
+        labels = kafka_defaults.CLIENT_LABELS
+        clients = [labels[each] for each in labels if kafka_defaults.get_setting_default(rule, each) == value]
+        immune = [
+            f" {labels[each]} has `{other}={safe}`, which prevents it."
+            for each, own in kafka_defaults.CLIENT_DEFAULTS.items()
+            for other, safe in unless.items()
+            if labels[each] in clients and own.get(other) == str(safe)
+        ]
+        if 0 < len(clients) < len(labels):
+            java = "" if default == value else f" Java has `{default}`."
+            return f"**Yes**, in {join_names_as_english_list(clients)}.{java}{''.join(immune)}"
+    return f"**Yes**: `{setting}`." if default == value else f"No: it has `{name}={default}`."
 
 
 def _render_differences(kind: str) -> str:

@@ -91,6 +91,7 @@ class Row(msgspec.Struct, frozen=True):
       then follow all of them.
     - `local`: True if it concerns only the partition that it names, so that data loss in another one cannot
       cause it.
+    - `guarantee`: the guarantee that it breaks, as a clause, for the header of a report.
     """
 
     meaning: str
@@ -100,6 +101,7 @@ class Row(msgspec.Struct, frozen=True):
     causes: frozenset[Cause] = frozenset()
     at_end: bool = False
     local: bool = False
+    guarantee: str = ""
 
 
 def _read_table() -> dict[str, Row]:

@@ -43,6 +43,10 @@ class Hazard(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     settings: dict[str, Any] = {}
     nodes: int = Spec().nodes
     time_limit_s: int = 20
+    equivalent: str = ""
+    """The same choice in the product that the system models, as `NAME=VALUE`, if its spelling differs."""
+    default: str = ""
+    """Whether that product has it by default, for a setting whose default `chaos audit` does not know."""
 
     def format_command(self, system: str) -> str:
         """Return the command that shows the hazard in simulation, or an empty string if there is none."""

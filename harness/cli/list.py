@@ -84,9 +84,12 @@ def command(
         declared = list_declared_settings(
             registry.load("systems", system), registry.load("workloads", workload)
         )
-        _print_tables(
-            {what: {s.name: _describe_setting(s) for s in sorted(declared, key=lambda s: s.name)}}, as_json
-        )
+        rows = {s.name: _describe_setting(s) for s in sorted(declared, key=lambda s: s.name)}
+        tables = {what: rows}
+        if not as_json and (own := sorted({s.name for s in registry.load("workloads", workload).settings})):
+            # They come last, where a terminal still shows them.
+            tables[f"settings of workload {workload}"] = {name: rows.pop(name) for name in own}
+        _print_tables(tables, as_json)
     elif what == "profiles":
         profiles = registry.load("systems", system).profiles
         clients = registry.load("workloads", workload).profiles

@@ -79,10 +79,10 @@ def explain_replica_divergence(
             one.node for one in said if isinstance(one.meaning, ValueStored) and one.meaning.what == newest
         }
         if acks and (stale := min(behind - had_it, default=None)):
-            text = f"{stale} misses this write, and no repair brings it"
+            text = f"{stale} misses this write, and never receives it"
             if down := _find_down_mark(everywhere, acks[0], stale):
                 down_since = down.time
-                text = f"{stale}, which {down.node} still considers down, misses this write, and no repair brings it"
+                text = f"{stale} misses this write while {down.node} considers it down, and never receives it"
                 beats.append(RankedEntry(TimelineEntry(down.time, down.text, node=down.node)))
             beats.append(RankedEntry(TimelineEntry(acks[0].time, text, node=stale, role=StepRole.DECISIVE)))
     before = [one.time for one in said if isinstance(one.meaning, ValueStored) and one.time < since]

@@ -39,7 +39,7 @@ from ..api.formatting import join_names_as_english_list
 from ..api.history.history import History
 from ..api.history.ops import AS_LEADER, Operation
 from ..api.results import Anomaly, Blame, Result, StepKind, StepRole, TimelineEntry
-from ..histories.fault_intervals import find_fault_intervals
+from ..histories.fault_intervals import Outage, find_fault_intervals
 from ..histories.timeline import (
     COLOUR,
     ESSENTIAL,
@@ -88,6 +88,7 @@ AFTERWARDS_NS = 1_000_000_000
 """How long after an anomaly group events are still included. A coordinator that responded too early logs
 its state shortly afterwards.
 """
+MAX_CLUSTER_CHANGES = 3
 ROUTINE_EVENT_COUNT = 4
 """An event that repeats this many times is treated as background."""
 MAX_EARLIER_GROUP_EVENTS = 4
@@ -375,9 +376,7 @@ class _TimelineBuilder:
                 for described in shown
             ]
         if is_permitted:
-            # Without the advance of time, an expiry after a few seconds makes no sense.
-            advances = [each for each in faults if each.kind == ADVANCE_TIME and start <= each.start <= end]
-            beats += [RankedEntry(build_fault_steps(each)[0]) for each in advances[:1]]
+            beats += _find_setup_faults(faults, nodes, start, end)
         story = build_short_timeline(beats)
         data = dict(anomaly.data)
         if steps:
@@ -395,26 +394,28 @@ class _TimelineBuilder:
     def _focus_on_cause(
         self, anomaly: Anomaly, beats: Sequence[RankedEntry], subjects: Sequence[str], offsets: Sequence[int]
     ) -> tuple[list[RankedEntry], int] | None:
-        """Return the steps without routine events and those that follow the cause, and the time of the
-        cause. Return None if that is unknown.
+        """Return the steps without routine events and those that follow the cause, and the time until
+        which faults matter. Return None if the cause is unknown.
         """
         own = [RankedEntry(step) for step in anomaly.story]
         start = anomaly.story[0].time
         if anomaly.cause == Cause.RETENTION and anomaly.name == "consume-lost" and offsets:
-            if removal := find_removal_by_leader(self._said.get(subjects[0], ()), offsets[0], start):
+            events = (event for subject in subjects for event in self._said.get(subject, ()))
+            if removal := find_removal_by_leader(events, offsets[0], start):
                 text = f"{removal.text} (this removes offset {offsets[0]})"
                 return [*own, RankedEntry(TimelineEntry(removal.time, text, node=removal.node))], removal.time
         elif len(own) > 1 and (anomaly.cause in CLIENT_CAUSES or anomaly.name == HANGING_TRANSACTION_ANOMALY):
+            if decisive := next((step for step in anomaly.story if step.role == StepRole.DECISIVE), None):
+                return own, decisive.time
             # The last step only reveals what the others did.
-            end = next(
-                (step.time for step in anomaly.story if step.role == StepRole.DECISIVE),
-                anomaly.story[-2].time,
-            )
-            return [
+            end = anomaly.story[-2].time
+            kept = [
                 beat
                 for beat in beats
                 if beat.weight == ESSENTIAL or (beat.weight == TELLING and start <= beat.moment.time <= end)
-            ], end
+            ]
+            # A coordinator can forget a transaction long after its write.
+            return kept, anomaly.story[-1].time if anomaly.name == HANGING_TRANSACTION_ANOMALY else end
         return None
 
     def _find_decision(self, transaction: Operation) -> list[RankedEntry]:
@@ -578,15 +579,16 @@ class _TimelineBuilder:
                 read = bool(before) and did_return_value(self._said.get(subject, ()), described.node, before)
                 back.setdefault((before, now, read), []).append(described)
         for (before, now, read), nodes in back.items():
-            who = join_names_as_english_list([described.node for described in nodes])
-            starts, has, it = ("restarts", "has", "it") if len(nodes) == 1 else ("restart", "have", "they")
+            names = list(dict.fromkeys(described.node for described in nodes))
+            who = join_names_as_english_list(names)
+            starts, has, it = ("restarts", "has", "it") if len(names) == 1 else ("restart", "have", "they")
             text = (
                 f"{who} {starts} and {has} {now or 'no value'} for {subject}; "
                 f"{it} had {before or 'no value'} before"
             )
             if read:
                 text += ", and had returned that value to a client"
-            node = nodes[0].node if len(nodes) == 1 else None
+            node = nodes[0].node if len(names) == 1 else None
             beats.append(RankedEntry(TimelineEntry(nodes[-1].time, text, node=node), ESSENTIAL))
         return beats + self._find_reverted_replicas(subject, start, end)
 
@@ -651,6 +653,20 @@ class _TimelineBuilder:
 
     def _get_replica_value(self, subject: str, node: str, time: int) -> str:
         return get_replica_value_at_time(subject, self._said.get(subject, ()), self._reloads, node, time)
+
+
+def _find_setup_faults(faults: Sequence[Outage], nodes: set[str], start: int, end: int) -> list[RankedEntry]:
+    """Return the faults that a short timeline must keep, although they may be far from its operations: the
+    last changes of the cluster, and an advance of time with the absences of `nodes` during it.
+    """
+    within = [fault for fault in faults if start <= fault.start <= end]
+    kept = [fault for fault in within if fault.fault_kind_definition.changes_cluster][-MAX_CLUSTER_CHANGES:]
+    if advance := next((fault for fault in within if fault.kind == ADVANCE_TIME), None):
+        kept += [
+            advance,
+            *(f for f in faults if nodes & {*f.targets} and f.overlaps(advance.start, advance.start)),
+        ]
+    return [RankedEntry(build_fault_steps(fault)[0]) for fault in kept]
 
 
 def _link_violation(step: RankedEntry, cause: RankedEntry) -> RankedEntry:

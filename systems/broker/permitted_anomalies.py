@@ -73,6 +73,8 @@ def _unsafe_internal_topics(config: Mapping[str, Any], strain: Strain) -> Iterat
         factor = int(config.get(setting, 0))
         if capability in strain.requires and 0 < factor <= damaged and factor < config["replication.factor"]:
             yield Cost(setting, factor, config["replication.factor"], permits)
+    if "log-transactions" in strain.requires and damaged and config.get("transaction.state.log.min.isr") == 1:
+        yield Cost("transaction.state.log.min.isr", 1, 2, REPLICATED_DATA_LOSS)
 
 
 def _unsafe_transactions(config: Mapping[str, Any], strain: Strain) -> Iterator[Cost]:

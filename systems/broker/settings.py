@@ -392,7 +392,14 @@ _INTERNAL_REPLICAS = tuple(
     )
 )
 
-SETTINGS: tuple[Setting, ...] = (*BROKER, *_INTERNAL_REPLICAS, *CLIENT_SETTINGS)
+_TRANSACTIONS_MIN_ISR = broker(
+    "transaction.state.log.min.isr",
+    0,
+    "Minimum in-sync replicas of the __transaction_state topic. 0 means the value of `min.insync.replicas`.",
+    minimum=0,
+)
+
+SETTINGS: tuple[Setting, ...] = (*BROKER, *_INTERNAL_REPLICAS, _TRANSACTIONS_MIN_ISR, *CLIENT_SETTINGS)
 
 AS_KAFKA: Mapping[str, Value] = {
     "unclean.recovery.strategy": "balanced",

@@ -403,6 +403,11 @@ class EmptyDiskServed(Event, tag="empty-disk-served"):
     words = "{node} serves reads from its empty disk, because empty.disk is serve"
 
 
+class BootstrapSkipped(Event, tag="bootstrap-skipped"):
+    about = "ring"
+    words = "{node} joins without fetching its ranges, because auto.bootstrap is false"
+
+
 class RingRefused(Event, tag="ring-refused"):
     words = (
         "{node} rejects a request for ring epoch {epoch}, "

@@ -17,6 +17,7 @@ from ...harness.api.node import NodeEvent
 from ..raft.votes import find_vote_violation
 from .events import (
     AdditionCounted,
+    BootstrapSkipped,
     CellKept,
     CellsReloaded,
     CoveredLogReplayed,
@@ -41,6 +42,7 @@ from .versions.formatting import is_truncated
 
 _OF_ALL_KEYS = index_event_classes_by_kind(
     (
+        BootstrapSkipped,
         CellsReloaded,
         CoveredLogReplayed,
         DiskRestored,
@@ -194,7 +196,7 @@ def _empty_disk_read(events: _Said) -> ProtocolViolation | None:
         match decoded:
             case NodeStarted(blank=True):
                 blank[event.node] = event
-            case RangesFetched() | DiskRestored() | EmptyDiskServed():
+            case RangesFetched() | DiskRestored() | EmptyDiskServed() | BootstrapSkipped():
                 blank.pop(event.node, None)
             case ReadAnswered(found=found):
                 for replica in filter(blank.__contains__, found):

@@ -63,3 +63,10 @@ def test_a_transaction_that_was_not_committed_gives_nothing() -> None:
 def test_no_chart_without_consumers() -> None:
     assert build_lag_chart(history(*SENDS).operations, [], 20_000) is None
     assert build_lag_chart(history(("consume", {"value": []})).operations, [], 20_000) is None
+
+
+def test_the_curve_ends_at_the_final_lag() -> None:
+    polls = [("poll", {"group": "g", "value": [["e/0", offset, "x"]]}) for offset in (0, 3)]
+    shown = build_lag_chart(history(*SENDS, *polls).operations, [], 60_000_000)
+    assert shown is not None
+    assert shown.lines[0].points == f"0.0,0.0 0.0,{HEIGHT:.1f}"

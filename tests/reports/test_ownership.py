@@ -41,3 +41,15 @@ def test_nothing_where_nothing_was_measured_or_can_be_read() -> None:
         is None
     )
     assert build_ownership_chart(results(without_an_owner=SUMS, pauses_without_an_owner={}), 0) is None
+
+
+def test_the_marks_fill_the_stated_share_of_a_strip() -> None:
+    measures = results(
+        without_an_owner=SUMS,
+        pauses_without_an_owner={"e/0": [[3_000.0, 5_000.0]]},
+        ownership_measured_ms={"e/0": [2_000.0, 10_000.0]},
+    )
+    shown = build_ownership_chart(measures, 31_000_000)
+    assert shown is not None
+    [strip] = shown.strips
+    assert 100 * strip.marks[0].width / (1_000 - strip.start) == strip.share

@@ -83,14 +83,13 @@ def test_invalid_run_without_a_guarantee_shows_its_basis(tmp_path: Path) -> None
         return build_report_template_data(read_run_directory(folder)).all_the_same
 
     nothing = "nothing: with acks=0, a record counts as acknowledged"
-    assert rests_on(nothing, "configuration").endswith("these settings allow the anomaly.")
+    assert rests_on(nothing, "configuration").endswith("these settings allow it.")
     assert rests_on(nothing, "configuration", "server").endswith("did something that no settings allow.")
     assert rests_on("no acknowledged record is lost", "server") == ""
     assert rests_on(nothing, verdict="valid") == ""
     rests_on(nothing, "configuration")
     assert (
-        "as acknowledged. The run is still invalid: clients saw incorrect data"
-        in write_report(folder).read_text()
+        "as acknowledged. The run is still invalid: the anomaly occurred" in write_report(folder).read_text()
     )
 
 

@@ -1,16 +1,24 @@
 """The tables of hazards are complete, and each of their commands shows its anomaly."""
 
 import json
+import re
 import shlex
 
 import pytest
+from markupsafe import Markup
 
 from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.anomalies import get_anomaly_definition
 from chaos_harness.harness.api.blame import fill_default_settings
+from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.hazards import list_costs, list_hazards
+from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from tests.command_line import spawn
+from chaos_harness.reports.html import render_report
+from chaos_harness.reports.page import build_report_template_data
+from chaos_harness.reports.run_directory import read_run_directory
+from tests.command_line import invoke
 
 SYSTEMS = ("broker", "quorum")
 ROWS = [
@@ -81,6 +89,7 @@ def test_the_settings_of_a_row_get_its_remark(name, row):
     assert (row.effect in effects) is bool(row.settings)
     assert set(row.expect) <= set(registry.list_anomaly_names())
     assert {*row.workloads, *row.immune} <= set(registry.list_names("workloads"))
+    assert all(get_anomaly_definition(each).guarantee for each in row.expect)
     assert set(row.unless) <= set(plan.spec.config)
 
 
@@ -91,10 +100,91 @@ def test_the_command_of_a_row_shows_its_anomaly(name, row, tmp_path):
     _, *words, option, seeds = shlex.split(row.format_command(name))
     assert option == "--seeds"
 
-    def is_shown(seed):
-        _, output = spawn(*words, "--seed", str(seed), "--json", "--out", tmp_path)
+    def find_run(seed):
+        output = invoke(*words, "--seed", str(seed), "--json", "--out", tmp_path).stdout
         [run] = json.loads(output.splitlines()[0])["runs"]
-        return any(each["name"] == row.expect[0] and each["blame"] != ["server"] for each in run["anomalies"])
+        is_shown = any(
+            each["name"] == row.expect[0] and each["blame"] != ["server"] for each in run["anomalies"]
+        )
+        return tmp_path / "latest" if is_shown else None
 
     # The seeds run one at a time, so that those after the first finding cost nothing.
-    assert any(map(is_shown, range(int(seeds))))
+    folder = next(filter(None, map(find_run, range(int(seeds)))), None)
+    assert folder
+    check_report(folder, row.expect[0])
+
+
+def check_report(folder, anomaly):
+    """Check that a report states the broken guarantee, and draws a violation with what led to it."""
+    page = build_report_template_data(read_run_directory(folder))
+    [group] = [each for each in page.violations if each.name == anomaly]
+    assert page.broken
+    assert f"Broken guarantee: {group.guarantee}." in Markup(render_report(page)).striptags()
+    witness = group.witnesses[0]
+    assert [dot.style for dot in witness.diagram.dots].count("violation") == 1
+    causes = [step for step in witness.story if step.role not in ("violation", "context")]
+    assert len(causes) >= 2
+    assert any(step.process or step.decisive for step in causes)
+    # A step must name the record, and not merely count the entries of a result.
+    assert not [step.text for step in witness.story if re.search(r"→ [\d,]+ entries", step.text)]
+    return witness
+
+
+@pytest.mark.long
+@pytest.mark.sample(3)
+@pytest.mark.parametrize(
+    ("options", "anomaly", "steps"),
+    [
+        (
+            "slow-consumer --set log.retention.bytes=2000 --set log.segment.bytes=1024",
+            "consume-lost",
+            r"gets offset (\d+)\n.*removes offset \1\).*without the record at offset \1$",
+        ),
+        (
+            "sink --set sink.mode=insert --set sink.stall.probability=0 --set sink.crash.probability=0.2",
+            "consume-duplicate",
+            r"writes (\S+)\n.*before committing.*writes \1 again.*rows with \1$",
+        ),
+        ("hot-key --set hot-key.strategy=salted", "counter-under", r"the (\d+) records of k0.*count of \1 "),
+        (
+            "keyed-order --set keyed-order.partitioner=mixed",
+            "key-order-violation",
+            r"sends (\S+) .*sends (\S+) .*receives \2 .*receives the earlier \1 ",
+        ),
+        (
+            "txn --set isolation.level=read_uncommitted",
+            "aborted-read",
+            r"^(?=.*fails: send key \S+ ('\d+'))(?=.*: poll \1)(?!.*, (poll|send) )",
+        ),
+        (
+            "convergence --system quorum --nemesis kill --time-limit 12 "
+            "--set hinted.handoff.enabled=false --set anti.entropy.interval.ms=0",
+            "divergence",
+            r"(n\d) (is|are) killed.*\1 misses this write",
+        ),
+    ],
+    ids=["retention", "sink", "hot-key", "keyed-order", "txn", "convergence"],
+)
+def test_the_steps_follow_one_record_and_the_fixed_command_passes(options, anomaly, steps, tmp_path):
+    common = ("--nemesis", "none", "--time-limit", 8, "--out", tmp_path)
+    assert invoke("test", *common, "--workload", *options.split()).exit_code == 1
+    witness = check_report(tmp_path / "latest", anomaly)
+    assert re.search(steps, "\n".join(step.text for step in witness.story), re.DOTALL)
+    page = build_report_template_data(read_run_directory(tmp_path / "latest"))
+    assert invoke(*shlex.split(page.safe_command)[1:], "--out", tmp_path).exit_code == 0
+
+
+@pytest.mark.long
+def test_a_node_that_rejoins_without_bootstrap_breaks_no_rule():
+    settings = {"auto.bootstrap": False, "replication.factor": 1, "conflict": "lww"}
+    schedule = Schedule(faults=(Fault(at_ms=500, kind="leave", selector="n3", duration_ms=2000),))
+    spec = Spec(
+        system="quorum",
+        workload="write-once",
+        nemesis="none",
+        schedule=schedule,
+        settings=settings,
+        time_limit_ms=5000,
+    )
+    anomalies = execute_spec(spec, root=None).result.anomalies
+    assert {each.permitted_by and each.permitted_by.setting for each in anomalies} == {"auto.bootstrap"}

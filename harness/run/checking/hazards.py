@@ -118,9 +118,10 @@ def _applies(row: Hazard, cost: Cost, workload: str, config: Mapping[str, Any]) 
     return row.permits in cost.permits and can_show and not is_ruled_out
 
 
-def _measure_distance(row: Hazard, workload: str, config: Mapping[str, Any]) -> tuple[int, bool]:
+def _measure_distance(row: Hazard, workload: str, config: Mapping[str, Any]) -> tuple[int, bool, int]:
     """Return a sort key that puts the test first which is most like the user's."""
-    return sum(config.get(name) != value for name, value in row.settings.items()), row.workload != workload
+    different = sum(config.get(name) != value for name, value in row.settings.items())
+    return different, row.workload != workload, -len(row.settings)
 
 
 def _list_permitted_names(cost: Cost, known: Collection[str]) -> tuple[str, ...]:

@@ -43,6 +43,10 @@ class InternalTopics:
 
     async def _create_topic(self, topic: str) -> None:
         config = self._broker.env.config
+        # The log is the only copy of coordinator state, and only the latest record per key matters.
+        configs = [{"name": "cleanup.policy", "value": "compact"}]
+        if topic == TRANSACTIONS and (min_isr := config.get("transaction.state.log.min.isr")):
+            configs.append({"name": "min.insync.replicas", "value": str(min_isr)})
         request = messages.build_request(
             CREATE_TOPICS,
             7,
@@ -54,9 +58,7 @@ class InternalTopics:
                         config.get(_REPLICAS_KEY[topic]) or config.get("replication.factor", 3)
                     ),
                     "assignments": (),
-                    # The log is the only copy of coordinator state, and only the latest record per key
-                    # matters.
-                    "configs": [{"name": "cleanup.policy", "value": "compact"}],
+                    "configs": configs,
                 }
             ],
             timeout=messages.to_kio_duration(_TIMEOUT_MS),

@@ -14,7 +14,7 @@ from bisect import bisect_right
 import msgspec
 
 from ....harness.api.formatting import join_names_as_english_list
-from ..events import RangesFetched
+from ..events import BootstrapSkipped, RangesFetched
 from ..transfer import Transfer
 from ..violations import ALL_KEYS, report_violation
 from .messages import Fetch, Fetched
@@ -35,14 +35,27 @@ class Streaming(Transfer):
         state = self.membership.state
         if state.stage != "streaming" or self._fetched_epoch == state.epoch:
             return True
-        if state.change is not None and state.change.kind == "join" and not self.env.config["auto.bootstrap"]:
+        if self._skips_bootstrap:
             # Cassandra's `StorageService.joinTokenRing` does the same, also for a node that is a seed.
             return True
         return self.env.name not in self.membership.placement.get_nodes_that_gain_key_ranges()
 
+    @property
+    def _skips_bootstrap(self) -> bool:
+        change = self.membership.state.change
+        return change is not None and change.kind == "join" and not self.env.config["auto.bootstrap"]
+
     async def run(self) -> None:
         while True:
             self.membership.changed.clear()
+            state = self.membership.state
+            if (
+                state.stage == "streaming"
+                and self._skips_bootstrap
+                and self.env.name not in state.members
+                and self.env.name in state.coming
+            ):
+                BootstrapSkipped().emit(self.env)
             if not self.has_fetched_all_new_key_ranges and self.membership.is_current_or_future_ring_member:
                 await self._fetch_all_ranges(self.membership.placement)
             if self.has_fetched_all_new_key_ranges or not self.membership.is_current_or_future_ring_member:

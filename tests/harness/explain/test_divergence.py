@@ -53,6 +53,7 @@ def test_replicas_with_and_without_the_newer_version() -> None:
         "n3 stores no hint for n1, which has been down for too long (x)",
         f"n2 stores {NEW} for x",
         f"n3 acknowledges {NEW} for x: n2 has it; no response yet from n1",
+        "n1 misses this write, and never receives it",
         "they are asked",
     ]
 
