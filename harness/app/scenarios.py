@@ -18,6 +18,8 @@ from .endpoints import RECORDER, RELAY, OutputKind, get_output_kind
 CHECKLIST = "checklist"
 """The name of the nemesis."""
 ROUNDS = "app.rounds"
+OWN_TRIGGERS = "app.own.triggers"
+OFFSET_GAPS = "app.offset.gaps"
 SESSION_TIMEOUT = "app.session.timeout.ms"
 LONG_OUTAGE = "long-outage"
 PARTITION_RETURNS = "partition-returns"

@@ -29,6 +29,7 @@ from ...harness.client_log import CURRENT_HOST
 from ...harness.console import capture_console, read_last_lines, remove_console_handlers
 from .events import AppExited, AppStarted
 from .exit_log import MAX_LINES, select_exit_log
+from .host_environment import reset_environment
 from .http_gateway import start_http_gateway
 from .instance import FIRST_REST_S, LONGEST_REST_S, resolve_instance_placeholders, wait_until_app_topics_exist
 from .launch import build_app_environment_variables
@@ -144,7 +145,7 @@ def _list_tasks_of_process() -> list[asyncio.Task[Any]]:
 
 def _create_app_coroutine(config: Mapping[str, Any], there: Mapping[str, str]) -> Coroutine[Any, Any, Any]:
     module, _, name = str(config["app.command"]).partition(":")
-    os.environ.update(build_app_environment_variables(config, there))
+    reset_environment(build_app_environment_variables(config, there))
     _unload_app_modules()
     remove_console_handlers()
     main: Main = getattr(_import_app_module(module), name)

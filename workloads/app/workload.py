@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, nullcontext
 from itertools import groupby
 from typing import Any
 
@@ -35,7 +36,7 @@ from ...harness.app.checklist.scenario_runner import INCOMPLETE, ScenarioRunner
 from ...harness.app.contract.validation import validate_contract
 from ...harness.app.http_input import parse_http_input
 from ...harness.app.matching import build_sum_or_count_extractor, distinct_id_extractor
-from ...harness.app.scenarios import ROUNDS, list_scenarios
+from ...harness.app.scenarios import OFFSET_GAPS, OWN_TRIGGERS, ROUNDS, list_scenarios
 from ...harness.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS
 from ...harness.app.setup_topics import list_setup_topics
 from ..kafka.operations.final_read import ReadBack, Reader
@@ -89,6 +90,13 @@ class AppWorkload(Workload):
             "The input record template, using $id, $n, $key and $amount; "
             "or @FILE with one template per line; or @FILE.py:FUNCTION that returns a record",
         ),
+        workload(
+            OFFSET_GAPS,
+            True,
+            "After a complete checklist on the bundled broker, send one input of each partition in a "
+            "transaction, whose marker leaves a gap in the offsets",
+        ),
+        workload(OWN_TRIGGERS, True, "A scenario that strikes one instance waits until that one is at work"),
         *ENCODING_SETTINGS,
         *CHECK_SETTINGS,
         workload("app.first.ms", 60_000, "How long to wait for the application's first output", minimum=1),
@@ -123,6 +131,7 @@ class AppWorkload(Workload):
         self._awaited = PendingOutputs()
         self._elsewhere: ExternalOutputReader | None = None
         self._session: ContractSession | None = None
+        self._runner: ScenarioRunner | None = None
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         endpoints.validate_input_option(config)
@@ -213,7 +222,7 @@ class AppWorkload(Workload):
         if not any(fault.scenario for fault in run.schedule.faults) and not config.get(ROUNDS):
             return None
         monitor = AppMonitor(run.ops, run.events, self.list_answered_inputs, run.test.rate)
-        runner = ScenarioRunner(
+        runner = self._runner = ScenarioRunner(
             run.schedule,
             run.injector,
             monitor,
@@ -237,6 +246,9 @@ class AppWorkload(Workload):
     ) -> list[ScenarioResult]:
         return summarize_executions(executions, list_scenarios(topology, config), effective)
 
+    def _claim_gap(self, partition: str) -> bool:
+        return self._runner is not None and self._runner.claim_gap(partition)
+
     def _get_session(self, test: Test) -> ContractSession:
         self._session = self._session or ContractSession(test.config)
         return self._session
@@ -248,7 +260,7 @@ class AppWorkload(Workload):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
         session = self._get_session(test)
-        sender = _Sender(log, self._awaited, test.cluster.now_ns, session)
+        sender = _Sender(log, self._awaited, test.cluster.now_ns, session, self._claim_gap)
         source = self._elsewhere or TopicOutputReader(
             log, _list_output_partitions(test.config), session.convert_output_record
         )
@@ -358,9 +370,15 @@ class _Sender(Sender):
     node = None  # The broker ids of an existing cluster are not known.
 
     def __init__(
-        self, log: Log, awaited: PendingOutputs, now_ns: Callable[[], int], session: ContractSession
+        self,
+        log: Log,
+        awaited: PendingOutputs,
+        now_ns: Callable[[], int],
+        session: ContractSession,
+        claim_gap: Callable[[str], bool],
     ) -> None:
         super().__init__(log)
+        self._claim_gap = claim_gap
         self._awaited = awaited
         self._read_clock = now_ns
         self._session = session
@@ -371,11 +389,23 @@ class _Sender(Sender):
         record = self._session.get_record(id)
         # A third-party producer may not accept headers.
         headers = {"headers": record.headers} if record.headers else {}
-        sent = await producer.send(topic, record.value, key=record.key, partition=index, **headers)
+        async with self._transact(op.key) if self._claim_gap(op.key) else nullcontext(producer) as chosen:
+            sent = await chosen.send(topic, record.value, key=record.key, partition=index, **headers)
         self._awaited.record_acknowledged_input(id, op.key, sent.offset, self._read_clock())
         if not self._session.expects_output(id):
             self._awaited.sent.discard(id)
         return ok(op.value, offset=sent.offset)
+
+    @asynccontextmanager
+    async def _transact(self, partition: str) -> AsyncIterator[Producer]:
+        producer = self._log.producer(transactional_id=f"chaos-gap-{partition}")
+        try:
+            await producer.start()
+            await producer.begin()
+            yield producer
+            await producer.commit()
+        finally:
+            await producer.close()
 
 
 def _read_all_handler(place: ExternalOutputReader, match: str) -> Handler:

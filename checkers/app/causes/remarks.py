@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -11,12 +11,17 @@ from ....harness.api.advice import Advice
 from ....harness.app.comparison import DOUBLED, Input, InputAnomaly
 from .diagnosis import Diagnoser, sample_findings
 from .duplicates import measure_missing_commit
+from .entries import Entry, get_topic
+from .ledger import Ledger
 from .resumptions import would_skip
 from .selection import Fit, select_cause
 from .table import Cause, load_table
 
 ON_PURPOSE = "left-out"
 """The cause of losses that an undeclared filter has too."""
+COMMIT_INTERVAL_NS = 5_500_000_000
+"""A client with the usual interval of five seconds commits automatically within this time."""
+GAP_QUESTION = "Does the application expect consecutive offsets?"
 
 
 def list_remarks(
@@ -29,7 +34,8 @@ def list_remarks(
     repeats = [each for each in found if each.name == DOUBLED and each.allowed]
     remarks = [
         *_check_commit_numbers(diagnoser),
-        *_check_last_commits(diagnoser),
+        *(list(_check_gaps(diagnoser)) or _check_last_commits(diagnoser)),
+        *_check_later_stages(diagnoser),
         *_check_repeats(diagnoser, repeats),
     ]
     if doubted and diagnoser.known.totals is None:
@@ -86,6 +92,48 @@ def _check_commit_numbers(diagnoser: Diagnoser) -> Iterator[Advice]:
         fits = diagnoser.fit([[case]])
         advice = diagnoser.advise(fits, select_cause(fits))
         yield _replace_count(advice, case.habits["beyond-end"])
+
+
+def _find_uncommitted(diagnoser: Diagnoser, *, is_later_stage: bool) -> dict[str, dict[Ledger, list[Entry]]]:
+    """Return, for each group, the records that have their outputs and that no commit has covered."""
+    books = diagnoser.books
+    groups: dict[str, dict[Ledger, list[Entry]]] = {}
+    for partition in books.paths.by_partition:
+        if (get_topic(partition) in books.paths.between) == is_later_stage:
+            for ledger in (each for each in books.list_ledgers(partition) if each.commits):
+                waiting = list(ledger.list_entries(max(each.offset for each in ledger.commits)))
+                if waiting and all(each.is_complete for each in waiting):
+                    groups.setdefault(ledger.group, {})[ledger] = waiting
+    return groups
+
+
+def _describe_uncommitted(group: str, waiting: Mapping[Ledger, Sequence[Entry]]) -> str:
+    counts = ", ".join(f"{len(entries)} of {ledger.partition}" for ledger, entries in waiting.items())
+    return f"records after the last commit of group {group} have their outputs: {counts}"
+
+
+def _check_gaps(diagnoser: Diagnoser) -> Iterator[Advice]:
+    """Yield a remark for each group whose commits have all stopped at an offset that holds no input."""
+    known = diagnoser.known
+    if known.settled != "silent" or known.unread:
+        return
+    for group, waiting in _find_uncommitted(diagnoser, is_later_stage=False).items():
+        if all(
+            max(each.offset for each in ledger.commits) < own[0].input.offset
+            for ledger, own in waiting.items()
+        ):
+            gap = "each of these commits stopped at a gap in the offsets, as a transaction's marker leaves"
+            yield Advice(evidence=(_describe_uncommitted(group, waiting), gap), question=GAP_QUESTION)
+
+
+def _check_later_stages(diagnoser: Diagnoser) -> Iterator[Advice]:
+    """Yield a remark for each later stage of a pipeline that kept working after its last commit."""
+    for group, waiting in _find_uncommitted(diagnoser, is_later_stage=True).items():
+        times = [each.done_ns for own in waiting.values() for each in own if each.done_ns is not None]
+        if times and max(times) - min(times) > COMMIT_INTERVAL_NS:
+            seconds = f"the group worked on them for {(max(times) - min(times)) / 1e9:.0f} s"
+            question = "Does this stage commit that rarely, or does it expect consecutive offsets?"
+            yield Advice(evidence=(_describe_uncommitted(group, waiting), seconds), question=question)
 
 
 def _check_last_commits(diagnoser: Diagnoser) -> Iterator[Advice]:

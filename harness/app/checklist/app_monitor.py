@@ -14,6 +14,7 @@ from ...api.app_input import HTTP_INPUT
 from ...api.client_activity import GENERATION, HARNESS
 from ...api.history.ops import Op
 from ...api.node import NodeEvent
+from .instances import Instances
 from .ownership import Ownership
 
 SECOND_NS = 1_000_000_000
@@ -73,6 +74,7 @@ class AppMonitor:
         self._partitions: dict[str, _Partition] = {}
         self._inputs: dict[str, tuple[_Partition, int]] = {}
         self._sending: dict[object, tuple[_Partition, int]] = {}
+        self._sent_ids: dict[object, str] = {}
         self._committed: dict[tuple[str, str], int] = {}
         self.last_output_ns = self.last_exit_ns = -1
         self.exits = 0
@@ -93,6 +95,7 @@ class AppMonitor:
         self.last_read_ns: dict[str, int] = {}
         """When the application last started to read each partition."""
         self.ownership = Ownership()
+        self.instances = Instances()
 
     def update(self, now_ns: int) -> None:
         self._now_ns = now_ns
@@ -101,6 +104,7 @@ class AppMonitor:
         self._ops_read = len(self._ops)
         for event in self._events[self._events_read :]:
             self._read_event(event)
+            self.instances.read_event(event)
         self._events_read = len(self._events)
         answered = self._list_answered()
         if len(answered) > self._answers_read:
@@ -122,11 +126,13 @@ class AppMonitor:
             partition = self._partitions.setdefault(str(op.key), _Partition(str(op.key)))
             self._inputs[str(op.extra.get("id"))] = self._sending[op.process] = partition, op.time
             partition.unprocessed.append(op.time)
+            self._sent_ids[op.process] = str(op.extra.get("id"))
         elif op.f == "send" and op.type == "ok":
             partition, sent_ns = self._sending[op.process]
             partition.last_sent_ns = max(partition.last_sent_ns, sent_ns)
             if op.extra.get("offset") is not None:
                 partition.uncommitted.append((op.extra["offset"], sent_ns))
+                self.instances.record_input(self._sent_ids[op.process], partition.name, op.extra["offset"])
 
     def _read_event(self, event: NodeEvent) -> None:
         fields = event.fields
@@ -175,6 +181,9 @@ class AppMonitor:
     def has_inputs(self) -> bool:
         """True if an input has been acknowledged."""
         return any(partition.last_sent_ns >= 0 for partition in self._partitions.values())
+
+    def is_idle(self, instance: str) -> bool:
+        return self.instances.is_idle(instance, self._list_answered())
 
     def has_read_since(self, partitions: Collection[str], since_ns: int) -> bool:
         """Return True if the application has started to read all of these partitions after `since_ns`."""

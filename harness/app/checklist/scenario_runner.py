@@ -23,7 +23,7 @@ from ...api.schedule import Fault, ScenarioStep, Schedule
 from ...api.system import System
 from ...faults.conditions import wait_until, wait_until_healthy
 from ...faults.injector import Injector
-from ..scenarios import SESSION_TIMEOUT
+from ..scenarios import OFFSET_GAPS, OWN_TRIGGERS, ROUNDS, SESSION_TIMEOUT
 from .app_monitor import INPUT_CYCLE_NS, SECOND_NS, AppMonitor
 from .results import INTERRUPTED
 from .triggers import TRIGGERS, wait_for_trigger
@@ -113,6 +113,8 @@ class ScenarioRunner(RunPacer):
         """How much later the first output is due, because the instances were killed before it."""
         self._stop_ns = 0
         """When the latest fault that waits for a handover began."""
+        self._gaps: set[str] | None = None
+        """The partitions that have a gap, while gaps are being sent."""
         self._is_awaiting_trigger = False
         self._stalled_since_ns: int | None = None
         self._waits: list[Callable[[], tuple[str, int]]] = []
@@ -182,6 +184,8 @@ class ScenarioRunner(RunPacer):
             if latest.stalled:
                 reason = f"the checklist stopped after {latest.name}"
                 self._problem(f"{reason}: {latest.shortfall}")
+            elif all(map(self._config.get, (OFFSET_GAPS, ROUNDS, "client.reports"))):
+                await self._send_gaps()
         except asyncio.CancelledError:
             reason = TOO_SHORT if self._now_ns() >= self._deadline_ns else INTERRUPTED
             raise
@@ -195,6 +199,25 @@ class ScenarioRunner(RunPacer):
                 execution.out_of_time = execution.shortfall == TOO_SHORT or (
                     execution.shortfall == INTERRUPTED and reason == TOO_SHORT
                 )
+
+    async def _send_gaps(self) -> None:
+        """Have the workload put a gap into the offsets of each partition, and further inputs behind it.
+
+        This comes last, because a restart would hide that the commits have stopped at a gap.
+        """
+        self.status = "gaps in the offsets"
+        wait = "the last inputs", self._now_ns() + 2 * INPUT_CYCLE_NS
+        with self._showing(lambda: wait):
+            for wanted in (True, False) if get_input_topics(self._config) else ():
+                self._gaps = set() if wanted else None
+                await asyncio.sleep(INPUT_CYCLE_NS / SECOND_NS)
+
+    def claim_gap(self, partition: str) -> bool:
+        """Return True if the next input of this partition is the one that a gap must follow."""
+        if self._gaps is None or partition in self._gaps:
+            return False
+        self._gaps.add(partition)
+        return True
 
     def _select_scenarios(self) -> Iterator[tuple[list[_Step], Execution]]:
         """Yield each scenario when its turn has come."""
@@ -446,6 +469,8 @@ class ScenarioRunner(RunPacer):
                 node = await self._inject_at_trigger(step, execution)
                 if step.pacing.after in TRIGGERS and node is None:
                     missed = TRIGGERS[step.pacing.after].missed
+                    if step.fault.selector in self._instances:
+                        missed = f"{step.fault.selector}: {missed}"
                 elif step.pacing.after == "produce" and node is not None:
                     brokers[step.fault.selector] = node
                 injected[index].set_result(None)
@@ -483,11 +508,11 @@ class ScenarioRunner(RunPacer):
             if pacing.after in TRIGGERS:
                 # A graceful shutdown needs the broker, and a delay is meant to let the response through.
                 hold = None if pacing.delay_ms or fault.kind == "stop" else injected
-                accept = self._choose_trigger_filter(step)
+                filters = self._filter_by_instance(step) or (self._choose_trigger_filter(step),)
                 self._is_awaiting_trigger = True
                 until_ns = self._now_ns() + int(TRIGGERS[pacing.after].wait_s * SECOND_NS)
                 with self._showing(lambda: (f"the application's next {pacing.after}", until_ns)):
-                    node = await wait_for_trigger(self._cluster, pacing.after, fault.selector, hold, accept)
+                    node = await wait_for_trigger(self._cluster, pacing.after, fault.selector, hold, *filters)
                 self._is_awaiting_trigger = False
             if node is not None and pacing.after == "produce":
                 fault = msgspec.structs.replace(fault, selector=node)
@@ -502,6 +527,33 @@ class ScenarioRunner(RunPacer):
             self._monitor.update(self._now_ns())
             await self._system.expire_sessions(self._cluster, self._monitor.members)
         return node
+
+    def _filter_by_instance(self, step: _Step) -> tuple[Callable[[str], bool], ...]:
+        """Return the filters with which a fault at one instance waits for the work of that instance.
+
+        A write or a commit is a step of the broker, whichever instance has sent it.
+        """
+        monitor, instance = self._monitor, step.fault.selector
+        is_action = step.pacing.after in ("output", "commit")
+        if instance not in self._instances or not is_action or not self._config.get(OWN_TRIGGERS):
+            return ()
+        halfway_ns = self._now_ns() + TRIGGERS[step.pacing.after].wait_s * SECOND_NS / 2
+
+        def is_busy(node: str) -> bool:
+            monitor.update(self._now_ns())
+            return not monitor.is_idle(instance)
+
+        def is_own(node: str) -> bool:
+            has_more = is_busy(node)
+            if not (sender := monitor.instances.last_sender.get(node)):
+                return has_more or node == instance or step.pacing.after == "commit"
+            # A shutdown completes the write, so it should find further inputs in progress. An application
+            # that writes each batch at once never has any.
+            has_more = has_more and not monitor.instances.has_ended_batch(instance)
+            can_wait = step.fault.kind == "stop" and self._now_ns() < halfway_ns
+            return sender == instance and (has_more or not can_wait)
+
+        return is_own, is_busy
 
     def _choose_trigger_filter(self, step: _Step) -> Callable[[str], bool] | None:
         if step.pacing.after == "commit" and step.fault.kind == "kill":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import NamedTuple
 
 from ...api.client_steps import COMMIT, FETCH, OUTPUT, PRODUCE, UNACKNOWLEDGED_OUTPUT
@@ -46,16 +47,18 @@ async def wait_for_trigger(
     selector: str,
     hold: asyncio.Future[None] | None,
     accept: Callable[[str], bool] | None = None,
+    accept_fallback: Callable[[str], bool] | None = None,
 ) -> str | None:
     """Wait until a node reaches the step of the named trigger. Return the node, or None after a timeout.
 
-    A real node stays suspended until `hold` is done. `accept` can reject an occurrence, given its node. If
-    `selector` names one instance of the application, the steps of the other instances are ignored.
+    A real node stays suspended until `hold` is done. `accept` can reject an occurrence, given its node, and
+    `accept_fallback` replaces it for the fallback steps. If `selector` names one instance of the application,
+    the steps of the other instances are ignored.
     """
     trigger = TRIGGERS[name]
     reached: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
-    def handle_step(node: str) -> asyncio.Future[None] | None:
+    def handle_step(accept: Callable[[str], bool] | None, node: str) -> asyncio.Future[None] | None:
         if not reached.done() and (accept is None or accept(node)):
             reached.set_result(node)
         return hold if reached.done() else None
@@ -65,9 +68,11 @@ async def wait_for_trigger(
     nodes = [node for node in cluster.members if node not in ignored]
     disarm: list[Callable[[], None]] = []
     try:
-        for steps in (trigger.steps, trigger.fallback):
+        for steps, test in ((trigger.steps, accept), (trigger.fallback, accept_fallback or accept)):
             if not reached.done():
-                disarm += [cluster.arm(node, step, handle_step) for node in nodes for step in steps]
+                disarm += [
+                    cluster.arm(node, step, partial(handle_step, test)) for node in nodes for step in steps
+                ]
                 await asyncio.wait([reached], timeout=trigger.wait_s / 2)
     finally:
         for each in disarm:

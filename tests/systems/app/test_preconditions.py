@@ -1,0 +1,47 @@
+"""The checklist strikes an instance that is at work, and leaves gaps in the offsets of the inputs."""
+
+import pytest
+from msgspec.structs import replace
+
+from chaos_harness.harness.api.schedule import Fault, ScenarioStep
+from chaos_harness.harness.run.execution.execute import execute_spec
+from tests.seeds import seeds
+from tests.systems.app.simulated_runs import build_spec
+
+pytestmark = pytest.mark.long
+
+
+def restart(program, instance="app1", seed=0, **settings):
+    step = ScenarioStep(name="graceful-restart", number=0, after="output")
+    stop = Fault(at_ms=1_000, kind="stop", selector=instance, duration_ms=1_500, scenario=step)
+    options = {"instances": 2, "rounds": 1, "promise": "at-least-once", "patience_ms": 15_000, **settings}
+    spec = build_spec("", stop, seconds=60, command=f"batch_relays:{program}", **options)
+    return execute_spec(replace(spec, seed=seed, rate=10), root=None).result
+
+
+def get_status(result):
+    return next(each.status for each in result.tested.checklist if each.name == "graceful-restart")
+
+
+def list_remarks(result):
+    return [remark for each in result.results for remark in each.remarks or ()]
+
+
+@pytest.mark.parametrize("seed", seeds(5))
+def test_shutdown_interrupts_a_batch(seed):
+    assert "lost-output" in [each.name for each in restart("commits_position", seed=seed).anomalies]
+
+
+def test_scenario_passes_only_for_the_instance_with_a_partition():
+    found = {get_status(restart("relay", name, partitions=1, offset_gaps=False)) for name in ("app1", "app2")}
+    assert found == {"passed", "inconclusive"}
+
+
+def test_commits_that_stop_at_a_gap_get_a_remark():
+    (remark,) = (each for each in list_remarks(restart("counts_offsets")) if each.question)
+    assert "consecutive offsets" in remark.question
+
+
+def test_correct_relay_passes_the_gaps():
+    result = restart("relay")
+    assert (result.verdict, get_status(result), list_remarks(result)) == ("valid", "passed", [])
