@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from ..harness.api.expiry import ADVANCE_TIME
-from ..harness.api.failures import FLAW, SIGNATURE
+from ..harness.api.failures import ACCEPT_AS, FLAW, SIGNATURE
 from ..harness.api.formatting import MAX_NAMES, format_duration, join_names_as_english_list
 from ..harness.api.generators import is_unthrottled
 from ..harness.api.topology import CLIENT_HOST_PREFIX
@@ -193,13 +193,15 @@ def _describe_unanswered_final_reads(node: str, tally: ReplicaTally) -> str:
 
 
 def describe_signatures(result: Mapping[str, Any]) -> list[str]:
-    """Return one line for each crash or other failure that `--accept` can accept."""
+    """Return one line for each finding that `--accept` can accept."""
     anomalies = (anomaly for each in result.get("results") or () for anomaly in each.get("anomalies") or ())
-    return [
+    lines = (
         f"{signature} ({'accepted' if anomaly.get('allowed') else 'if this is known, pass it to --accept'})"
         for anomaly in anomalies
-        if (signature := (anomaly.get("data") or {}).get(SIGNATURE))
-    ]
+        for key in (SIGNATURE, ACCEPT_AS)
+        if (signature := (anomaly.get("data") or {}).get(key))
+    )
+    return list(dict.fromkeys(lines))
 
 
 def describe_flaws(result: Mapping[str, Any]) -> list[str]:

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from .anomalies import WORST_FIRST
 from .errors import UserError
 from .results import Anomaly, Blame
 
@@ -43,6 +44,10 @@ FLAW = "flaw"
 """The prefix of the signatures that accept a known flaw of a release instead of a failure."""
 SIGNATURE = "signature"
 """The key in `Anomaly.data` for the signature of a failure."""
+ACCEPT_AS = "accept_as"
+"""The key in `Anomaly.data` for the signature of an anomaly in a history. It names the run's faults, so it
+does not identify the anomaly in a search.
+"""
 MAX_SIGNATURE_LENGTH = 300
 
 
@@ -154,11 +159,11 @@ def list_accepted_ends(failures: Iterable[Failure], accepted: Collection[str]) -
 
 def validate_signatures(accepted: Iterable[str]) -> None:
     """Raise `UserError` for a value of `--accept` that no signature can match."""
-    kinds = (*CHECKERS, FLAW)
     for text in accepted:
         kind, _, cause = text.partition(":")
-        if kind not in kinds or len(text) > MAX_SIGNATURE_LENGTH or not re.fullmatch(r"[\w.@*-]+", cause):
+        is_known = kind in (*CHECKERS, FLAW) or kind in WORST_FIRST
+        if not is_known or len(text) > MAX_SIGNATURE_LENGTH or not re.fullmatch(r"[\w.@*-]+", cause):
             raise UserError(
                 f"--accept {text[:MAX_SIGNATURE_LENGTH]!r}: expected a signature as a run's summary prints "
-                f"it, such as crash:IOException@Log.read, which starts with one of {', '.join(kinds)}"
+                f"it, such as crash:IOException@Log.read, which starts with the name of an anomaly"
             )

@@ -148,7 +148,7 @@ class Spec(msgspec.Struct, frozen=True, kw_only=True):
         tuple[str, ...],
         OptionInfo(
             help=(
-                "Accept a known crash, failed recovery, stall, integrity error or flaw of Kafka, "
+                "Accept a known anomaly, crash, stall or flaw of Kafka, "
                 "by the signature in its summary. Can be repeated."
             ),
             metavar="SIGNATURE",

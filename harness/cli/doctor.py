@@ -196,6 +196,8 @@ def _run_system_adapter_self_test(
         for what, names in encoded.items():
             click.echo(f"{what}: {', '.join(names)}")
         wrong = sum(finding.good is False for finding in findings)
+        if adapter is not None and not wrong:
+            click.echo(f"next: chaos explore --system {shlex.quote(system)}")
         click.echo(
             f"not ready: {wrong} of {len(findings)} checks failed"
             if wrong

@@ -16,12 +16,13 @@ import msgspec
 from ...reports.hooks import try_write_report
 from ...reports.junit import Case
 from ...reports.series_junit import make_verdict_case
+from ...reports.survey import format_survey
 from ...reports.terminal import format_anomaly, format_blame
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
 from ..api.formatting import format_count, shorten_path
-from ..api.results import Verdict
+from ..api.results import Anomaly, Verdict
 from ..api.spec import Spec
 from ..campaign.coverage import describe_how_to_reach
 from ..campaign.engine import Budget
@@ -32,6 +33,7 @@ from ..campaign.explore.pairs import Scope
 from ..campaign.explore.search import Exploration
 from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
+from ..run.checking.signatures import has_signatures, list_signatures
 from ..run.checking.situations import select_situations_of_workload
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.stored.outcome import Outcome, load_stored_run_outcome
@@ -87,10 +89,14 @@ def report_exploration(
     """Write the reports of the kept runs and the search's page in `out`, print the result and return the
     exit code.
     """
+    anomalies: list[Anomaly] = []
     # One run is kept per anomaly. Test whether a setting caused it, and rewrite its report.
     for folder in dict.fromkeys(folder for _, folder in exploration.found if folder):
         origin = f"found by a search of {format_count(exploration.runs, 'run')} (chaos explore)"
-        try_write_report(Path(folder), load_stored_run_outcome(Path(folder)), origin=origin)
+        outcome = load_stored_run_outcome(Path(folder))
+        try_write_report(Path(folder), outcome, origin=origin)
+        anomalies += outcome.result.anomalies if outcome and has_signatures(spec) else ()
+    exploration.accept = list_signatures(anomalies)
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
     verdict = format_verdict(exploration, len(start_errors))
@@ -124,6 +130,10 @@ def report_exploration(
         for name, reason in untried.items():
             click.echo(f"pattern {name} was not tried: {reason}")
         print_models([spec])
+        if exploration.survey:
+            click.echo(format_survey(exploration.survey))
+        if exploration.accept:
+            click.echo(f"if these findings are known, pass --accept {' --accept '.join(exploration.accept)}")
         click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
     code = report_start_errors(start_errors, _compute_exit_code(exploration))
     cases = [make_verdict_case(title, code, verdict, exploration.seconds)]
@@ -260,7 +270,10 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         command = "report --markdown" if reproduction.is_minimal else "shrink"
     if exploration.strategy == "branch" and folder and not _load_reduced_run(Path(folder)):
         lines += [("steps", "not reduced completely, so some faults may be unnecessary")]
-    if exploration.patterns and command != "replay":
+    if cell := next((each for each in exploration.survey if each.folder == folder), None):
+        signatures = [name for name, each in cell.findings.items() if each == finding]
+        lines = [("signature", signatures[0]), ("repeat", cell.command)]
+    elif exploration.patterns and command != "replay":
         pattern = exploration.origins.get(folder or "")
         origin = f"the known pattern {pattern.describe()}" if pattern else "not traced to a known pattern"
         lines += [("origin", origin)]

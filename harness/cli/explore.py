@@ -20,8 +20,10 @@ from ..campaign.explore.enumeration.repertoire import build_pattern_runs
 from ..campaign.explore.enumeration.search import EnumeratingSearch
 from ..campaign.explore.patterns import BUNDLED, read_patterns
 from ..campaign.explore.search import Exploration, Search
+from ..campaign.explore.survey import Survey
 from ..campaign.explore.untried_patterns import explain_untried
 from ..campaign.journal import is_journal_of_runs
+from ..campaign.probe import can_probe, probe_server
 from ..campaign.process_pool import ProcessPool
 from ..campaign.resolution import build_test_from_user_options
 from ..run.planning.plan import resolve_plan
@@ -35,6 +37,7 @@ from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
 from .search_progress import SearchProgress
 from .series_options import SeriesOptions, with_series_options
+from .survey import search_after_survey
 from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_BUDGET_S = 600
@@ -129,6 +132,8 @@ def command(
     For an embedded store or a single server, record the file operations, and reopen the store on the states
     that a power loss could leave.
 
+    On an adapter file without --workload, begin with a short run of each main workload under each fault.
+
     With a program after `--`, run it on the directory {data}, and run each --check on the states that a power
     loss could leave there, and after each disk error that the program could meet.
 
@@ -152,7 +157,14 @@ def command(
     is_chosen = strategy is not None
     strategy = _choose_strategy(given, strategy, journal)
     test = build_test_from_user_options(given, DEFAULT_TEST if strategy == "mutate" else BRANCHING_DEFAULTS)
-    spec = mark_random_settings(options.print_chosen_defaults(test).to_run_spec())
+    asked = options.print_chosen_defaults(test).to_run_spec()
+    has_workload = "workload" in parse_test_options(given, Test)
+    obstacles: dict[str, str] = {}
+    if not has_workload and executor == LOCAL and can_probe(asked):
+        asked, choices, obstacles = probe_server(asked, has_workload=False)
+        for choice in choices:
+            click.echo(choice, err=as_json)
+    spec = mark_random_settings(asked)
     plan = resolve_plan(msgspec.structs.replace(spec, nemesis="none"))
     bundled_files = () if no_known_patterns else (BUNDLED,)
     patterns = read_patterns((*pattern_files, *bundled_files), spec.system, plan)
@@ -169,7 +181,7 @@ def command(
             cores,
             journal,
             is_required=strategy == "states",
-            has_workload="workload" in parse_test_options(given, Test),
+            has_workload=has_workload,
         )
     start_errors: list[StartError] = []
     with Progress(quiet=as_json, budget_s=limit.remaining_seconds) as progress:
@@ -204,6 +216,11 @@ def command(
                 observe=observe,
             )
             run = partial(sequences.run, executor, 1 if states else cores)
+            is_narrowed = has_workload or is_chosen or runs or pattern_files or executor != LOCAL
+            if registry.is_adapter_file_path(spec.system) and not (is_narrowed or plan.system.embedded):
+                survey = Survey(asked, obstacles, limit, out.resolve(), journal)
+                slots = 1 if states or plan.backend.one_at_a_time else cores
+                run = partial(search_after_survey, survey, slots, run, progress, display)
             exploration = search_states_beside(states, run, display) if states else run()
         else:
             warn_about_ineffective_flags("--executor --patterns", "with --strategy mutate")

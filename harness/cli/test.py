@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -189,6 +190,8 @@ def run_single_seed(
         click.echo(format_summary_json(summary))
     else:
         print_run_summary(outcome, report)
+        if outcome.result.verdict is Verdict.VALID and registry.is_adapter_file_path(spec.system):
+            click.echo(f"  next       chaos explore --system {shlex.quote(spec.system)}")
         if Tally.from_runs(summary.runs).unreached_requirements(wanted):
             click.echo(f"unknown: {summary.reason}")
         _print_expectation(describe_expectation(summary, expect))

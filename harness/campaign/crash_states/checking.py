@@ -16,6 +16,7 @@ from ...api.history.history import History
 from ...api.history.ops import NEMESIS, Op
 from ...api.results import Verdict
 from ...disk.trees import Tree, hash_tree, write_tree
+from ...run.checking.signatures import sign_results
 from ...run.stored.crash_state import Script
 from .candidates import Candidate, list_smaller_crashes
 from .recordings import Recording
@@ -121,6 +122,8 @@ class StateChecker:
         if key not in self._verdicts:
             history = self.build_history(candidate, observation)
             results = [checker.check(history, self._context) for checker in self._checkers]
+            if (spec := self.recording.plan.spec).accept:
+                results = sign_results(results, spec.workload, history, spec.accept)
             is_wrong = any(not anomaly.allowed for result in results for anomaly in result.anomalies)
             doubts = [each.reason for each in results if each.verdict is Verdict.UNKNOWN and not each.thin]
             self._verdicts[key] = (WRONG_DATA, "") if is_wrong else ("", "; ".join(map(str, doubts)))

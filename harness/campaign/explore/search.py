@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 from itertools import count
+from typing import Literal
 
 import msgspec
 
@@ -43,6 +44,21 @@ class CoverageSample(msgspec.Struct, frozen=True):
     seconds: float
     points: int
     situations: int
+
+
+class Cell(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one workload under one fault, in the short runs that begin a search."""
+
+    search: str = ""
+    workload: str
+    fault: str
+    status: Literal["passed", "failed", "unknown", "not run"] = "not run"
+    reason: str = ""
+    findings: dict[str, Finding] = {}
+    """The findings by signature."""
+    folder: str = ""
+    command: str = ""
+    unrecovered: bool = False
 
 
 class Exploration(msgspec.Struct, kw_only=True):
@@ -111,6 +127,10 @@ class Exploration(msgspec.Struct, kw_only=True):
     """How many showed each anomaly with yet another cause, after `MAX_CAUSES` of them were kept."""
     page: str = ""
     """The path of the search's HTML page."""
+    survey: list[Cell] = []
+    """The short runs with which the search of an adapter began."""
+    accept: list[str] = []
+    """The signatures that accept all findings."""
 
     def count(
         self, tried: Iterable[str] = (), reached: Iterable[str] = (), patterns: Iterable[str] = ()
@@ -140,7 +160,9 @@ class Exploration(msgspec.Struct, kw_only=True):
             return states.states >= MIN_STATES and not states.unknown
         checked = self.checked if self.strategy == "branch" else self.runs
         if self.strategy == "enumerate" and not self.sequences:
-            return False
+            return not self.unrecovered and any(
+                each.status == "passed" and each.fault != "none" for each in self.survey
+            )
         return checked > self.unknown and not (self.missed or self.unconfirmed or self.unrecovered)
 
 

@@ -39,6 +39,7 @@ from ..recording import Recording
 from .accepted_flaws import waive_flaws
 from .hazards import list_hazards
 from .impact import measure_impact
+from .signatures import has_signatures
 from .situations import list_unreachable_situations
 from .slowdown import find_slowdown
 from .stated_guarantee import describe_terms, review_blame
@@ -104,6 +105,7 @@ def check_and_explain(
         problems=recording.problems,
         failures=recording.failures,
         accepted=spec.accept,
+        signs=has_signatures(spec),
         strict=strict,
     )
     warnings = list(result.warnings)

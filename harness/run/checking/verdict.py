@@ -52,6 +52,7 @@ from .fault_windows import FaultWindow as FaultWindow
 from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
 from .overload import describe_unproven, doubt_timed_anomalies, list_timed_anomalies
+from .signatures import sign_results
 from .tested import Tested
 from .weak_history import MAX_ERROR_LENGTH, describe_unknown_outcomes, find_missing_values
 
@@ -173,12 +174,13 @@ def compute_verdict(
     strict: bool = True,
     failures: Sequence[Failure] = (),
     accepted: Sequence[str] = (),
+    signs: bool = False,
 ) -> RunResult:
     """Run the named checkers on a history and merge their results into one verdict.
 
     `scheduled` is the number of scheduled faults, or None if the run had no nemesis. If `strict` is false, a
     history that tested too little is `valid` with a caveat in `reason`, instead of `unknown`. `failures`
-    are violations unless their signatures are `accepted`.
+    are violations unless their signatures are `accepted`. With `signs`, so are the checkers' anomalies.
     """
     failures = review_stalls(failures, problems, accepted)
     doubtful = [
@@ -214,6 +216,8 @@ def compute_verdict(
             else each
             for each in failures
         ]
+    if signs:
+        results = sign_results(results, context.workload, history, accepted)
     results = add_failures(results, failures, history, accepted)
     # An accepted failure must not block a gate by cutting the run short.
     if has_accepted_end(failures, accepted):

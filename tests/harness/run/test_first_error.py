@@ -115,7 +115,7 @@ def test_machine_is_not_blamed_for_a_passing_mention():
 
 
 @pytest.mark.parametrize(
-    "text", ["", "crash", "crash:", "lost-write:x", "crash:a b", "crash:(", "crash:" + "a" * 400]
+    "text", ["", "crash", "crash:", "lost-wirte:x", "crash:a b", "crash:(", "crash:" + "a" * 400]
 )
 def test_invalid_signature_is_rejected(text):
     with pytest.raises(UserError, match="expected a signature"):

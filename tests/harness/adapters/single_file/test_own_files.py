@@ -1,5 +1,6 @@
 """Commands on a real server whose adapter names the user's own files and secrets."""
 
+import json
 import shutil
 import sys
 from pathlib import Path
@@ -7,6 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.wire_protocol import Feature
+from chaos_harness.harness.campaign.explore import survey
 from chaos_harness.harness.cli.group import chaos
 
 pytestmark = pytest.mark.real
@@ -51,9 +55,33 @@ def test_run_mentions_its_copies(invoke):
     assert "a copy of your own.conf, store.db" in done.output
 
 
-def test_search(invoke):
-    done = invoke("explore --runs 1 --jobs 1 --budget 10s --strategy mutate --nemesis none --time-limit 1")
+def test_search_begins_with_short_runs_and_prints_what_accepts_its_finding(invoke, monkeypatch):
+    monkeypatch.setattr(survey, "MAIN_WORKLOADS", ("write-once", "counter"))
+    monkeypatch.setattr(survey, "CALM_MS", 1_000)
+    # With --keep, no search of crash states can find the loss first.
+    search = json.loads(invoke("explore --set fatal=FORGET --fail-fast --jobs 1 --keep kept --json").stdout)
+    statuses = {(each["workload"], each["fault"]): each["status"] for each in search["survey"]}
+    assert [statuses["write-once", each] for each in ("none", "kill", "pause")] == [
+        "passed",
+        "failed",
+        "not run",
+    ]
+    assert statuses["counter", "none"] == "not run"
+    assert "lost-write:write-once@kill" in search["accept"]
+    check = ["check", search["found"][0][1], *(f"--accept={each}" for each in search["accept"])]
+    assert CliRunner().invoke(chaos, check).exit_code == 0
+
+
+def test_run_adopts_the_setting_that_a_feature_needs(invoke, monkeypatch):
+    async def try_features(self, cluster, config, capabilities):
+        remedy = {"redis.timeout.ms": 4_321}
+        error = "" if config.items() >= remedy.items() else "too slow"
+        return [Feature("keys", frozenset({"key-value"}), error, remedy)]
+
+    monkeypatch.setattr(type(registry.load("protocols", "redis")), "try_features", try_features)
+    done = invoke("test --workload write-once --time-limit 1 --rate 100")
     assert done.exit_code == 0, done.output
+    assert "using --set redis.timeout.ms=4321: too slow" in done.output
 
 
 def test_crash_in_the_probe_is_a_finding_without_secrets(invoke):

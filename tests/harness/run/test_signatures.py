@@ -1,0 +1,64 @@
+"""The anomalies of a history that are no violations: accepted ones, and those of a missing feature."""
+
+import pytest
+
+from chaos_harness.harness.api.blame import assign_blame_to_anomalies
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.history.history import HistoryWriter
+from chaos_harness.harness.api.history.ops import NEMESIS
+from chaos_harness.harness.api.results import Anomaly, Result, Verdict
+from chaos_harness.harness.run.checking.signatures import list_signatures, sign_results
+
+STALE = "nonlinearizable:register.stale-read"
+
+
+def inject(*kinds):
+    writer = HistoryWriter(None, lambda: 0)
+    for number, kind in enumerate(kinds):
+        for type in ("invoke", "ok"):
+            writer.append(NEMESIS, type, kind, value={"fault": number, "targets": ["n1"], "params": {}})
+    return writer.to_history()
+
+
+def sign(labels, faults, accepted=()):
+    found = (Anomaly(name="nonlinearizable", summary="", ops=(), data={"label": each}) for each in labels)
+    result = Result(checker="linearizable", verdict=Verdict.INVALID, anomalies=tuple(found))
+    return sign_results([result], "register", inject(*faults), accepted)[0]
+
+
+@pytest.mark.parametrize(
+    ("accepted", "labels", "faults", "verdict"),
+    [
+        (STALE, ["stale-read"], [], "valid"),
+        (STALE, ["stale-read"], ["kill"], "valid"),
+        (STALE, ["stale-read", "lost-write"], ["kill"], "invalid"),
+        (f"{STALE}@kill", ["stale-read"], ["pause", "kill"], "valid"),
+        (f"{STALE}@kill", ["stale-read"], ["pause"], "invalid"),
+        (f"{STALE}@kill", ["stale-read"], [], "invalid"),
+        (f"{STALE}@kill.pause", ["stale-read"], ["kill"], "invalid"),
+        ("nonlinearizable:*@power", ["lost-write"], ["power"], "valid"),
+    ],
+)
+def test_signature_accepts_only_its_kind_under_its_faults(accepted, labels, faults, verdict):
+    assert sign(labels, faults, [accepted]).verdict == verdict
+
+
+def test_list_omits_what_another_signature_covers():
+    found = [*sign(["stale-read", "lost-write"], ["kill"]).anomalies, *sign(["stale-read"], []).anomalies]
+    assert list_signatures(found) == ["nonlinearizable:register.lost-write@kill", STALE]
+
+
+@pytest.mark.parametrize(
+    ("name", "forced", "faults", "is_allowed"),
+    [
+        ("duplicate", "enable.idempotence", ["kill"], True),
+        ("duplicate", "", ["kill"], False),
+        ("duplicate", "enable.idempotence", [], False),
+        ("lost-write", "enable.idempotence", ["kill"], False),
+    ],
+)
+def test_missing_feature_permits_only_its_own_anomalies(name, forced, faults, is_allowed):
+    config = {"adapter.protocol": "kafka", "enable.idempotence": False, "forced.settings": forced}
+    context = CheckContext(system="broker.toml", workload="produce", config=config)
+    (found,) = assign_blame_to_anomalies([Anomaly(name=name, summary="", ops=())], inject(*faults), context)
+    assert found.allowed == is_allowed
