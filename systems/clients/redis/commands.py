@@ -13,7 +13,7 @@ from ..values import (
     decode_number,
     decode_value,
 )
-from .replies import is_error, reject
+from .replies import reject
 
 
 def decode_register(key: str, reply: Any, *, keep_text: bool = False) -> Any:
@@ -53,8 +53,7 @@ class CounterCommands(Commands):
         await self.write("INCRBY", key, delta)
 
     async def value(self, key: str) -> int:
-        if is_error(reply := await self.read("GET", key)):
-            raise reject(f"GET {key}", reply)
+        reply = await self.read("GET", key)
         return 0 if reply in (None, "") else decode_number(f"GET {key}", reply)
 
 

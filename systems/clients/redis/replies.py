@@ -14,8 +14,8 @@ REJECTIONS = ("LOADING ", "READONLY ", "EXECABORT ")
 replicates a write before it replies can have reason to send those, such as NOREPLICAS, afterwards.
 """
 REDIRECTS = ("MOVED ", "ASK ", "REDIRECT ")
-_ERROR_TEXT = re.compile(r"(?!(OK|PONG|QUEUED)$)([A-Z]{3,}$|[-(]?[A-Za-z]{2}\S* )")
-"""An error code or a phrase. Some servers send errors as plain text."""
+_ERROR_TEXT = re.compile(r"(?i)[-(]?[a-z]{2}\S* |.*(err|fail|timeout|try|leader|busy|down|readonly)")
+"""A phrase or an error code. Some servers send errors as plain text."""
 _ADDRESS = re.compile(r"([\w.-]+):(\d+)\b")
 
 
