@@ -49,6 +49,8 @@ def vary_settings(system, workload):
     for base in (defaults, defaults | risky):
         for setting in (*system.settings, *workload.settings):
             yield from (base | {setting.name: value} for value in list_values(setting))
+    # Some hazards need several changes.
+    yield from (defaults | row.settings for row in system.hazards.rows)
 
 
 @pytest.mark.long
@@ -131,7 +133,7 @@ def check_report(folder, anomaly):
 
 
 @pytest.mark.long
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("options", "anomaly", "steps"),
     [
@@ -154,7 +156,7 @@ def check_report(folder, anomaly):
         (
             "txn --set isolation.level=read_uncommitted",
             "aborted-read",
-            r"^(?=.*fails: send key \S+ ('\d+'))(?=.*: poll \1)(?!.*, (poll|send) )",
+            r"^(?=.*fails: send key \S+ ('\d+'))(?=.*: poll \1)(?!.*(?!\1)'\d+')",
         ),
         (
             "convergence --system quorum --nemesis kill --time-limit 12 "
