@@ -97,6 +97,11 @@ def empty_new_topic(call, fields):
         fields[3] = 0
 
 
+@on_batches
+def withhold_new_topic(call, batches):
+    return [] if "-1/" in call.partition else batches
+
+
 @on_partition(FETCH)
 def hide_last_markers(call, fields):
     """A marker is delivered only once something follows it in the log."""
@@ -167,7 +172,8 @@ def test_a_batch_may_be_cut_at_the_limit(run, workload):
 def test_a_new_topic_and_its_records_are_kept(run, workload):
     assert run(workload, [hide_new_topic(until_s=1_000)]) == {"lost-topic"}
     assert run(workload, [hide_new_topic(until_s=RUN_S + 10)]) == {"valid"}
-    assert "lost-write" in run(workload, [empty_new_topic])
+    assert "lost-write" in run(workload, [empty_new_topic, withhold_new_topic])
+    assert run(workload, [empty_new_topic]) == {"nonmonotonic-end-offset"}
 
 
 @pytest.mark.sample(1)

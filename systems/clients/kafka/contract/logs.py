@@ -53,7 +53,10 @@ async def check_time_search(topic: Scratch) -> None:
 async def check_time_index(partition: Partition) -> None:
     """Search a partition of the workload, whose index has been through the faults."""
     await partition.find_leader()
-    records = await partition.read()
+    try:
+        records = await partition.read()
+    except Violation as error:
+        raise Untested(str(error)) from None  # A fault may have damaged the disk.
     times = sorted(each.timestamp for each in records.values() if each.timestamp >= 0)
     try:
         for time_ms in times[:: -(len(times) // 4 + 1)]:
@@ -66,6 +69,8 @@ async def check_time_index(partition: Partition) -> None:
 
 async def _search(partition: Partition, records: Mapping[int, Record], time_ms: int) -> None:
     offset = next((offset for offset, each in records.items() if each.timestamp >= time_ms), -1)
+    if offset in partition.markers:
+        return  # It makes no difference to a consumer whether the search skips a marker.
     found = await partition.list_offset(time_ms)
     what = f"ListOffsets of {partition.name} for the time {time_ms}"
     require_equal(what, f"offset {found.offset}", f"offset {offset}")
@@ -180,7 +185,8 @@ async def check_config(topic: Scratch) -> None:
 
 
 async def check_recreation(topic: Scratch) -> None:
-    await topic.session.expect_error("of an existing topic", topic.leader, "CreateTopics", **topic.creation)
+    session = topic.session
+    await session.expect_error("of an existing topic", session.controller, "CreateTopics", **topic.creation)
     await topic.verify("a rejected CreateTopics")
     await topic.recreate()
     records = await topic.verify("deleting and recreating the topic")

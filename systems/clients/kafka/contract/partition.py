@@ -17,7 +17,7 @@ from .....harness.api.node import Address
 from ..fields import Headers
 from ..negotiation import METADATA_OPTIONS
 from ..wire.messages import to_kio_duration
-from .session import SETTLE_S, Session, Untested, find_error, require_equal
+from .session import SETTLE_S, Session, Untested, Violation, find_error, require_equal
 
 LATEST, EARLIEST = -1, -2
 TIMEOUT = to_kio_duration(int(SETTLE_S * 1000))
@@ -49,12 +49,14 @@ class Partition:
     def __init__(self, session: Session, name: TopicPartition) -> None:
         self.session = session
         self.name = name
+        self.markers: set[int] = set()
+        """The offsets of the transaction markers that were read."""
         self.has_append_times = False
         """True once a batch was read whose timestamps the broker has declared as its own."""
 
     async def find_leader(self) -> None:
         response = await self.session.call(
-            self.session.bootstrap[0],
+            self.session.controller,
             "Metadata",
             topics=[{"name": self.name.topic, "topic_id": None}],
             **METADATA_OPTIONS,
@@ -85,17 +87,26 @@ class Partition:
             code, data = await self.session.fetch(self.leader, self.name, start := position)
             if code:
                 raise Untested(f"Fetch returned {for_code(code).message}")
-            for batch in iter(MemoryRecords(data).next_batch, None):
+            for batch, entries in _decode_batches(data):
                 position = max(position, batch.next_offset)
-                if not batch.validate_crc():
-                    raise Untested(f"a batch of {self.name} has a wrong checksum")
-                self.has_append_times |= bool(batch.timestamp_type)
-                for each in batch:
-                    if each.offset >= start:
-                        records[each.offset] = Record(each.timestamp, each.key, each.value, (*each.headers,))
+                for each in (each for each in entries if each.offset >= start):
+                    self.has_append_times |= bool(each.timestamp_type)
+                    records[each.offset] = Record(each.timestamp, each.key, each.value, (*each.headers,))
+                    if batch.is_control_batch:
+                        self.markers.add(each.offset)
             if position == start:
                 break
         return records
+
+
+def _decode_batches(data: bytes) -> list[tuple[Any, list[Any]]]:
+    try:
+        batches = list(iter(MemoryRecords(data).next_batch, None))
+        if all(batch.validate_crc() for batch in batches):
+            return [(batch, list(batch)) for batch in batches]
+    except Exception as error:  # Each codec has errors of its own.
+        raise Violation(f"Fetch returned a batch that cannot be decoded: {error}") from None
+    raise Violation("Fetch returned a batch with a wrong checksum")
 
 
 def get_only(entries: Sequence[Any]) -> Any:
@@ -121,12 +132,13 @@ class Scratch(Partition):
         self._times_ms = itertools.count(client_clock.time_ns() // 1_000_000 - 10_000, 10)
 
     async def create(self) -> None:
-        await self.session.call(self.session.bootstrap[0], "CreateTopics", **self.creation)
+        await self.session.find_controller()
+        await self.session.call(self.session.controller, "CreateTopics", **self.creation)
         await self.find_leader()
 
     async def recreate(self) -> None:
         topic = self.name.topic
-        await self.session.call(self.leader, "DeleteTopics", topic_names=[topic], timeout=TIMEOUT)
+        await self.session.call(self.session.controller, "DeleteTopics", topic_names=[topic], timeout=TIMEOUT)
         # A broker that still knew the old topic would serve it in place of the new one.
         for broker in (self.leader, *self.others):
             await self.session.expect(
@@ -134,7 +146,7 @@ class Scratch(Partition):
             )
         self.expected = []
         # With ZooKeeper, a name stays taken for a moment after its topic has left the metadata.
-        trial = partial(self.session.send, self.leader, "CreateTopics", **self.creation)
+        trial = partial(self.session.send, self.session.controller, "CreateTopics", **self.creation)
         if error := find_error(await self.session.repeat(trial, lambda response: not find_error(response))):
             raise Untested(f"after DeleteTopics, CreateTopics returned {error.name.upper()}")
         await self.find_leader()

@@ -13,7 +13,7 @@ from kio.schema.errors import ErrorCode
 
 from .....harness.api.capabilities import TopicPartition
 from .....harness.api.node import Address
-from ..negotiation import BrokerProbe
+from ..negotiation import METADATA_OPTIONS, BrokerProbe
 
 SETTLE_S = 5.0
 """How long a change may take to reach all brokers."""
@@ -51,11 +51,25 @@ def find_error(response: Any) -> ErrorCode:
 class Session:
     """Sends each request exactly as given, to the broker that the caller names."""
 
+    controller: Address
+
     def __init__(self, bootstrap: Sequence[Address], visibility_delay_s: float) -> None:
-        self.bootstrap = bootstrap
+        self._bootstrap = bootstrap
         self._settle_s = SETTLE_S + visibility_delay_s
         self._brokers: dict[Address, BrokerProbe] = {}
         self._fetchers: dict[Address, Any] = {}
+
+    async def find_controller(self) -> None:
+        """Find the broker that creates and deletes topics. Not every server forwards those requests."""
+        for address in self._bootstrap:
+            try:
+                response = await self.send(address, "Metadata", topics=(), **METADATA_OPTIONS)
+            except OSError:
+                continue  # A fault may have removed this broker from the cluster.
+            brokers = {each.node_id: Address(each.host, each.port) for each in response.brokers}
+            self.controller = brokers.get(response.controller_id, address)
+            return
+        raise Untested("no broker responded to Metadata")
 
     async def send(self, address: Address, name: str, /, **fields: Any) -> Any:
         if address not in self._brokers:

@@ -69,6 +69,8 @@ class Suite:
         self._delay_s = config.get(VISIBILITY_DELAY.name, 0) / 1000
         self._numbers = itertools.count(1)
         self._topic: Scratch | None = None
+        self._applied: list[Check] = []
+        """The checks that have used the latest topic."""
 
     async def run(
         self, capabilities: Collection[str], partitions: Sequence[TopicPartition]
@@ -95,15 +97,19 @@ class Suite:
         """Report only a violation that recurs on a new topic, because a change of leader can explain one."""
         if (first := await self._try(name, check)) is None or not first.is_violation:
             return first
-        return await self._try(name, check) or ContractFinding(
-            name, f"in one of two attempts, {first.detail}"
-        )
+        # The violation may depend on what the earlier checks did to the topic.
+        second = await self._try(name, *self._applied)
+        if second is not None and second.is_violation:
+            return first
+        return ContractFinding(name, f"in one of two attempts, {first.detail}")
 
-    async def _try(self, name: str, check: Check) -> ContractFinding | None:
+    async def _try(self, name: str, *checks: Check) -> ContractFinding | None:
         topic = self._topic or await self._create_topic()
         try:
-            async with asyncio.timeout(TIMEOUT_S + 3 * self._delay_s):
-                await check(topic)
+            for check in checks:
+                self._applied.append(check)
+                async with asyncio.timeout(TIMEOUT_S + 3 * self._delay_s):
+                    await check(topic)
         except (*_ERRORS, Violation) as error:
             self._discard_topic()
             return ContractFinding(name, str(error) or type(error).__name__, isinstance(error, Violation))
@@ -118,6 +124,7 @@ class Suite:
             return await self._create_with({})
 
     async def _create_with(self, config: Mapping[str, str]) -> Scratch:
+        self._applied = []
         name = f"{SCRATCH_PREFIX}-{next(self._numbers)}"
         replicas = int(self._config.get("replication.factor", min(3, len(self._brokers))))
         self._topic = Scratch(Session(self._brokers, self._delay_s), self._log, name, replicas, config)

@@ -175,6 +175,17 @@ def test_a_violation_must_recur(check, monkeypatch):
     assert check("delete-records") == {"delete-records": False}
 
 
+def test_a_violation_may_depend_on_an_earlier_check(check, monkeypatch):
+    trimmed = []
+
+    def delete_unless_trimmed(forward, fields):
+        return asyncio.sleep(0) if fields["topic_names"][0] in trimmed else forward(fields)
+
+    misread("DeleteRecords", "name", lambda name: trimmed.append(name) or name)(monkeypatch)
+    around("DeleteTopics", delete_unless_trimmed)(monkeypatch)
+    assert check("delete-records", "recreate-topic") == {"recreate-topic": True}
+
+
 def test_a_server_may_reject_topic_settings(check, monkeypatch):
     monkeypatch.setitem(suite.TOPIC_CONFIG, "unknown.setting", "1")
     assert check("fields", "time-search", **{"log.message.timestamp.type": "LogAppendTime"}) == {}
