@@ -11,9 +11,11 @@ the group then continues from there.
 from __future__ import annotations
 
 import math
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
+from itertools import accumulate
 from typing import NamedTuple
 
 from ..harness.api.anomalies import Cause
@@ -127,7 +129,8 @@ class _Register:
         acknowledged = (each for each in writes if each.is_acknowledged)
         self._acknowledged = sorted(acknowledged, key=_get_deadline)
         self._rewinds = [each for each in writes if each.may_rewind]
-        self._unreported = [each for each in writes if not each.is_reported]
+        self._unreported = sorted((each for each in writes if not each.is_reported), key=_get_start)
+        self._last_kills = list(accumulate((get_end_index(each.operation) for each in self._unreported), max))
         self._by_offset: dict[int | None, list[Write]] = {}
         for write in writes:
             if write.is_reported:
@@ -200,8 +203,9 @@ class _Register:
             return
         last = fetch.offset - 1
         sent_at = self._sent_at.get(last, -1 if last < self._log_start else math.inf)
-        for write in self._unreported:
-            if write.offset <= last and _has_begun(write, fetch) and sent_at < get_end_index(write.operation):
+        begun = bisect_left(self._unreported, get_end_index(fetch.operation), key=_get_start)
+        for write in self._unreported[bisect_left(self._last_kills, sent_at) : begun]:
+            if write.offset <= last and sent_at < get_end_index(write.operation):
                 yield write
 
     def _may_be_missing(self, fetch: Fetch) -> bool:

@@ -42,7 +42,7 @@ def _find_member_jumps(
         for resumed in turn.resumed:
             stands[resumed.partition] = resumed.position, turn.operation
             rewound.discard(resumed.partition)
-        if turn.operation.outcome != "ok" or turn.operation.completion is None:
+        if turn.operation.outcome == "fail" or turn.operation.completion is None:
             stands = {}
             continue
         by_partition: dict[str, list[int]] = {}
@@ -55,7 +55,8 @@ def _find_member_jumps(
                 jumps = _check_continuity(
                     seen, offsets.get(partition, ()), partition, position, polled, before, turn
                 )
-                found += [msgspec.structs.replace(each, is_secondary=partition in rewound) for each in jumps]
+                is_secondary = partition in rewound or turn.operation.outcome == "info"
+                found += [msgspec.structs.replace(each, is_secondary=is_secondary) for each in jumps]
             rewound.discard(partition)
             stands[partition] = polled[-1] + 1, turn.operation
         if turn.operation.completion.extra.get("rebalanced"):

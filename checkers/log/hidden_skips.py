@@ -19,6 +19,9 @@ from .poll_order import follow_consumers
 from .retention import Retention
 from .version_order import did_every_send_of_value_fail, include_expired, values_by_offset
 
+_SHAPES: Mapping[str, type] = {"transfer": dict, "sink": list}
+"""The operations of pipelines, with the type of their value if they reported a poll."""
+
 
 def find_hidden_skips(seen: Observations, config: Mapping[str, Any]) -> list[AnomalyInstance]:
     polls = list(_iter_pipeline_polls(seen, config))
@@ -70,14 +73,17 @@ def _iter_pipeline_polls(seen: Observations, config: Mapping[str, Any]) -> Itera
     is_manual = config.get("eos.assignment", None if seen.foreign else "manual") == "manual"
     instances: dict[Process, object] = {}
     for position, operation in enumerate(seen.operations):
-        if operation.f != "transfer" or not operation.completion or not isinstance(operation.value, dict):
+        if not isinstance(operation.value, _SHAPES.get(operation.f, ())) or operation.completion is None:
             continue
         invoke = operation.invoke
         instance = invoke.key, invoke.extra.get("claim"), invoke.extra.get("transactional_id")
         has_moved = not is_manual or instances.get(operation.process) != instance
         instances[operation.process] = instance
-        resumed = [(str(p), int(at)) for p, at in operation.completion.extra.get("resumed") or ()]
-        inputs = [(str(p), int(at), to_hashable(value)) for p, at, value in operation.value.get("inputs", ())]
+        resumed = [
+            (str(p), int(at)) for p, at in operation.completion.extra.get("resumed") or () if is_manual
+        ]
+        polled = operation.value.get("inputs") if isinstance(operation.value, dict) else operation.value
+        inputs = [(str(p), int(at), to_hashable(value)) for p, at, value in polled or ()]
         if operation.outcome != "fail":
             yield Poll(position, resumed, inputs, anywhere=has_moved)
             continue

@@ -2,6 +2,7 @@
 
 A mutant counts only if a few operations prove that it is illegal, by a rule that is much simpler than the
 checker and shares no code with it. Every other mutant is set aside with one of the reasons below.
+The operations of Kafka logs are left to `log_legality`.
 """
 
 from __future__ import annotations
@@ -24,9 +25,8 @@ OUT_OF_SCOPE = "illegal for most systems, but not part of the property that this
 
 _STRICT = ("register", "append", "wr", "write-skew", "long-fork", "txn-lost-update")
 _SESSION = ("session", "causal")
-_BATCHES = ("poll", "final-read", "consume", "transfer", "sink", "txn", "output")
 _SET_ASIDE = {
-    **dict.fromkeys(("follow", "settle", "publish", "transfer.resumed"), DERIVED),
+    **dict.fromkeys(("follow", "settle", "publish"), DERIVED),
     **dict.fromkeys(("enqueue.offset", "dequeue.offset"), OUT_OF_SCOPE),
 }
 
@@ -54,8 +54,6 @@ class Legality:
             return self._explain_outcome(mutant)
         if field != "value":
             return getattr(self, f"_explain_{field}")(mutant)
-        if f in _BATCHES and self.workload not in _STRICT + _SESSION and _is_batch(mutant):
-            return self._explain_batch(mutant)
         special = {"counter": self._explain_counter, "bank": self._explain_bank}.get(self.workload)
         name = f.removeprefix("final-").replace("-", "_")
         return (special or getattr(self, f"_explain_{name}", self._explain_read))(mutant)
@@ -75,7 +73,7 @@ class Legality:
             return None if observed else UNOBSERVED
         # Only containers keep every acknowledged value until the end.
         is_drained = any(o.f == "drain" and o.outcome == "ok" for o in self.operations)
-        is_kept = operation.f in ("add", "send") or (self.workload == "messages" and is_drained)
+        is_kept = operation.f == "add" or (self.workload == "messages" and is_drained)
         return None if is_kept and not observed else UNOBSERVED
 
     def _explain_read(self, mutant: Mutant) -> str | None:
@@ -127,69 +125,13 @@ class Legality:
         writer = self.writers.get((key, repr(value)))
         return writer is None or writer.outcome == "fail" or writer.invoke.index > read.completion.index
 
-    def _explain_batch(self, mutant: Mutant) -> str | None:
-        """Handle lists of [partition, offset, value]."""
-        read, operator = mutant.observation.operation, mutant.operator
-        old, new = (_get_records(mutant, value) for value in (mutant.observation.value, mutant.value))
-        if read.f == "output":
-            return (
-                None
-                if operator == "invented" or (operator == "dropped" and self._is_only_output(mutant))
-                else MAY_REPEAT
-            )
-        if operator in ("invented", "lowered", "repeated"):
-            return None
-        if operator == "reordered":
-            first, second = (a[0] for a, b in zip(old, new, strict=True) if a != b)
-            return None if first == second else UNORDERED
-        if any(
-            self._is_unwritten(name, value, read) for name, _, value in new if not name.startswith("output")
-        ):
-            return None
-        if read.f == "final-read":
-            writer = mutant.item and self.writers.get((mutant.item[0], repr(mutant.item[2])))
-            if (
-                writer
-                and writer.outcome != "ok"
-                and len(self.reads[mutant.item[0], repr(mutant.item[2])]) == 1
-            ):
-                return UNOBSERVED
-            again = (
-                len(
-                    [
-                        o
-                        for o in self.operations
-                        if o.f == read.f
-                        and o.invoke.key == read.invoke.key
-                        and not o.invoke.extra.get("from")
-                    ]
-                )
-                > 1
-            )
-            return None if operator == "stale" or not again else MAY_LAG
-        if read.f in ("transfer", "sink"):
-            return DERIVED
-        # The consumer's other polls show its position, unless it was moved in between.
-        own = [o for o in self.operations if o.process == read.process and o.f == read.f]
-        at = own.index(read)
-        nearby = own[max(at - 1, 0) : at + 2]
-        if at == 0 or len(nearby) < 3 or any(_may_move_consumer(o) for o in nearby):
-            return UNOBSERVED
-        before, after = (
-            [record for o in part for record in _list_records(o)] for part in (nearby[:1], nearby[2:])
+    def _explain_output(self, mutant: Mutant) -> str | None:
+        copies = [record[2] for record in mutant.observation.value].count(mutant.item and mutant.item[2])
+        return (
+            None
+            if mutant.operator == "invented" or (mutant.operator, copies) == ("dropped", 1)
+            else MAY_REPEAT
         )
-        if operator == "stale":
-            return None if any(a[0] == b[0] and a[1] <= b[1] for a in new for b in before) else UNOBSERVED
-        gone = [record for record in old if record not in new]
-        is_enclosed = any(
-            any(r[0] == name and r[1] < offset for r in before + new)
-            and any(r[0] == name and r[1] > offset for r in new + after)
-            for name, offset, _ in gone
-        )
-        return None if is_enclosed else UNOBSERVED
-
-    def _is_only_output(self, mutant: Mutant) -> bool:
-        return [record[2] for record in mutant.observation.value].count(mutant.item[2]) == 1
 
     def _explain_replicas(self, mutant: Mutant) -> str | None:
         return UNOBSERVED if not any(mutant.value.values()) else None  # No replica holds the key.
@@ -245,77 +187,6 @@ class Legality:
             None
             if any(c not in new and c[0] <= reached and c[0] in acknowledged for c in old)
             else UNOBSERVED
-        )
-
-    def _explain_resumed(self, mutant: Mutant) -> str | None:
-        """Handle fetched offsets: one is illegal if it is below an acknowledged commit and nothing can
-        lower it.
-        """
-        fetch = mutant.observation.operation
-        commits = [
-            (operation, commit["outcome"], name, offset)
-            for operation in self.operations
-            if operation.completion is not None
-            for field in ("commits", "unanswered_commits")
-            for commit in operation.completion.extra.get(field, ())
-            for name, offset in commit["offsets"]
-        ]
-        for name, fetched, *_ in mutant.value:
-            own = [(o, outcome, offset) for o, outcome, other, offset in commits if other == name]
-            if any(
-                outcome == "ok" and precedes(o, fetch) and offset > (fetched or 0)
-                for o, outcome, offset in own
-            ):
-                # Nothing fences the members of `sink`, so any commit of the fetched offset may have
-                # been late.
-                late = (
-                    outcome == "unknown" or fetch.f == "sink"
-                    for _, outcome, offset in own
-                    if offset == fetched
-                )
-                return (
-                    CONCURRENT
-                    if any(late) or self._may_killed_sink_commit(fetch, name, fetched or 0)
-                    else None
-                )
-        return UNOBSERVED
-
-    def _may_killed_sink_commit(self, fetch: Operation, partition: str, offset: int) -> bool:
-        sends = [
-            o for o in self.updates[partition] if o.outcome == "ok" and o.completion.extra["offset"] < offset
-        ]
-        return any(
-            (o.f, o.invoke.key, o.outcome) == ("sink", fetch.invoke.key, "info")
-            and all(send.invoke.index < o.completion.index for send in sends)
-            for o in self.operations
-        )
-
-    def _explain_end_offset(self, mutant: Mutant) -> str | None:
-        if mutant.operator == "invented":
-            return None
-        if mutant.operator not in ("lowered", "stale", "premature"):
-            return UNORDERED
-        read = mutant.observation.operation
-        epochs = read.completion.extra.get("epochs")
-        earlier = [
-            o
-            for o in self.operations
-            if o.f == read.f and precedes(o, read) and o.completion.extra.get("epochs") == epochs
-        ]
-        known = [pair for o in earlier for pair in o.completion.value] if epochs else []
-        return (
-            None
-            if any(name == other and end < bound for name, end in mutant.value for other, bound in known)
-            else MAY_LAG
-        )
-
-    def _explain_committed(self, mutant: Mutant) -> str | None:
-        return (
-            None
-            if mutant.operator == "lowered"
-            else UNOBSERVED
-            if mutant.operator == "invented"
-            else UNORDERED
         )
 
     def _explain_view(self, mutant: Mutant) -> str | None:
@@ -413,12 +284,8 @@ class Legality:
 def _list_written(operation: Operation) -> list[tuple[Any, Any]]:
     invoke = operation.invoke
     if invoke.f == "txn":
-        return [(step[1], step[2]) for step in invoke.value or () if step[0] in ("w", "append", "send")]
-    return (
-        [(invoke.key, invoke.value)]
-        if invoke.f in ("write", "delete", "add", "put", "send", "enqueue")
-        else []
-    )
+        return [(step[1], step[2]) for step in invoke.value or () if step[0] in ("w", "append")]
+    return [(invoke.key, invoke.value)] if invoke.f in ("write", "delete", "add", "put", "enqueue") else []
 
 
 def _list_read(operation: Operation) -> list[tuple[Any, Any]]:
@@ -426,13 +293,11 @@ def _list_read(operation: Operation) -> list[tuple[Any, Any]]:
     if name == "txn":
         own = _list_written(operation)
         pairs = [(step[1], one) for step in value if step[0] == "r" for one in _list_values(step[2])]
-        return [pair for pair in pairs if pair not in own] + [(r[0], r[2]) for r in _list_records(operation)]
+        return [pair for pair in pairs if pair not in own]
     if name == "view":
         return [(key, row[1]) for key, row in value.items()]
     if name == "watch":
         return [(key, one) for _, key, one in value]
-    if operation.f in _BATCHES and (records := _list_records(operation)):
-        return [(record[0], record[2]) for record in records]
     return (
         [(operation.invoke.key, one) for one in _list_values(value)]
         if name in ("read", "get", "dequeue", "receive")
@@ -442,34 +307,3 @@ def _list_read(operation: Operation) -> list[tuple[Any, Any]]:
 
 def _list_values(result: Any) -> list[Any]:
     return result if isinstance(result, list) else [] if result is None else [result]
-
-
-def _list_records(operation: Operation) -> list[list[Any]]:
-    value = operation.completion.value
-    if operation.f == "txn":
-        polls = [step[1] for step in value or () if step[0] == "poll" and step[1:]]
-        return [[name, *record] for poll in polls for name, records in poll.items() for record in records]
-    return [item for item in _list_values(value) if isinstance(item, list)]
-
-
-def _is_batch(mutant: Mutant) -> bool:
-    return any(
-        isinstance(item, list)
-        for value in (mutant.observation.value, mutant.value)
-        for item in _list_values(value)
-    )
-
-
-def _get_records(mutant: Mutant, value: list[list[Any]]) -> list[list[Any]]:
-    prefix = [mutant.observation.subject] if mutant.observation.operation.f == "txn" else []
-    return [[*prefix, *record][:3] for record in value]
-
-
-def _may_move_consumer(operation: Operation) -> bool:
-    if operation.outcome != "ok":
-        return True
-    extra = operation.completion.extra
-    moved = ("rebalanced", "resumed", "moves", *(() if operation.f == "consume" else ("assigned",)))
-    return any(extra.get(name) for name in moved) or any(
-        c["outcome"] != "ok" for c in extra.get("commits", ())
-    )

@@ -7,17 +7,19 @@ from __future__ import annotations
 
 import random
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterator, Sequence
 from itertools import chain, islice, zip_longest
 
 import pytest
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.history.history import History
+from tests.checkers.mutation import log_legality
 from tests.checkers.mutation.legality import Legality
 from tests.checkers.mutation.mutants import Mutant, generate_mutants
 from tests.checkers.mutation.recordings import EXAMPLES, Recording, record
 
+MAX_LEGAL = 10
 WORKLOADS = [
     name
     for name, workload in registry.load_available("workloads")
@@ -28,22 +30,38 @@ WORKLOADS = [
 
 
 def choose_mutants(
-    recordings: Iterable[Recording], count: int, seed: int
+    recordings: Sequence[Recording], count: int, seed: int
 ) -> tuple[list[tuple[Recording, Mutant]], Counter[str]]:
     """Return `count` illegal mutants, spread evenly over their kinds, and how often each reason set
     one aside.
     """
     rng, by_kind, set_aside = random.Random(seed), defaultdict(dict), Counter()
+    has_log = log_legality.has_log(recordings[0])
+
+    def needs_search(mutant: Mutant) -> bool:
+        return has_log and log_legality.is_about_log(mutant)
+
+    def iter_illegal(candidates: list[tuple[Recording, Mutant]]) -> Iterator[tuple[Recording, Mutant]]:
+        """Search only for the mutants that are drawn, and give up on a kind that is mostly legal."""
+        legal = 0
+        for recording, mutant in candidates:
+            if not needs_search(mutant) or log_legality.is_illegal(recording, mutant):
+                yield recording, mutant
+                continue
+            set_aside["the ideal broker explains it"] += 1
+            if (legal := legal + 1) == MAX_LEGAL:
+                return
+
     for number, recording in enumerate(recordings):
         history = History(recording.ops)
         legality = Legality(recording, history)
         for mutant in generate_mutants(history, rng):
-            if reason := legality.explain(mutant):
+            if not needs_search(mutant) and (reason := legality.explain(mutant)):
                 set_aside[reason] += 1
             else:
                 place = number, mutant.observation.operation.invoke.index, mutant.observation.path
                 by_kind[mutant.kind][place, repr(mutant.value)] = recording, mutant
-    kinds = [rng.sample(list(own.values()), len(own)) for _, own in sorted(by_kind.items())]
+    kinds = [iter_illegal(rng.sample(list(own.values()), len(own))) for _, own in sorted(by_kind.items())]
     return list(islice(filter(None, chain.from_iterable(zip_longest(*kinds))), count)), set_aside
 
 
@@ -52,6 +70,10 @@ def find_survivors(workload: str, runs: int, count: int) -> list[str]:
     for recording in recordings:
         result = recording.check(recording.ops)
         assert (result.anomalies, result.problems) == ([], ())
+        if log_legality.has_log(recording):
+            assert log_legality.is_legal(
+                recording.ops, (op.key for op in recording.ops if op.f == "final-read")
+            )
     mutants, set_aside = choose_mutants(recordings, count, seed=0)
     assert len(mutants) == count
     survivors = [

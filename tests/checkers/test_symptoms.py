@@ -1,0 +1,71 @@
+"""A general rule adds no second name to damage that is already reported, and hides no other damage."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.history.history import History, read_history
+from chaos_harness.harness.api.results import Anomaly
+from chaos_harness.harness.api.symptoms import SECONDARY, drop_symptoms
+from chaos_harness.harness.run.checking.verdict import compute_verdict
+
+HISTORIES = Path(__file__).parent / "histories" / "log"
+LOW_END = Anomaly(name="nonmonotonic-end-offset", summary="", ops=(1,), where="t/0", data={SECONDARY: True})
+
+
+def find_names(history, *checkers, **context):
+    result = compute_verdict(history, CheckContext(**context), checkers, scheduled=None)
+    assert not result.problems
+    return {each.name for each in result.anomalies}
+
+
+def load(name):
+    [path] = HISTORIES.glob(f"*--{name}.*")
+    return read_history(path)
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_kept"),
+    [
+        ({}, True),
+        ({"where": "t/0"}, False),
+        ({"ops": (1, 2)}, False),
+        ({"name": "lost-write"}, False),
+        ({"name": "lost-write", "allowed": True}, True),
+        ({"where": "t/0", "data": {SECONDARY: True}}, False),
+        ({"name": LOW_END.name, "data": {SECONDARY: True}}, True),
+    ],
+)
+def test_only_a_related_violation_replaces_a_secondary_one(fields, is_kept):
+    other = Anomaly(**{"name": "duplicate", "summary": "", "ops": (2,), "where": "t/1"} | fields)
+    assert drop_symptoms([other, LOW_END]) == ((other, LOW_END) if is_kept else (other,))
+
+
+def test_the_violation_may_be_that_of_another_checker():
+    def drop_first_input(op):
+        if op.f == "transfer" and op.type == "ok" and op.extra["txn"] == "2.0":
+            extra = op.extra | {"outcome": "empty"}
+            return msgspec.structs.replace(op, value={"inputs": [], "outputs": []}, extra=extra)
+        return msgspec.structs.replace(op, value=op.value[1:]) if op.key == "output/0" and op.value else op
+
+    history = History(map(drop_first_input, load("a-pipeline-reads-an-input-and-crashes").ops))
+    assert find_names(history, "log") == {"poll-skip"}
+    assert find_names(history, "log", "exactly-once") == {"eos-loss"}
+
+
+@pytest.mark.parametrize(
+    ("name", "context"),
+    [
+        ("after-another-producer", {"config": {"acks": "1"}}),
+        ("after-another-producer", {"config": {"exact.offsets": "none"}}),
+        ("one-short-of-the-records", {"config": {"acks": "1"}}),
+        ("one-short-of-the-records", {"config": {"visibility.delay.ms": 100}}),
+        ("one-short-of-the-records", {"has_recovered": False}),
+        ("a-pipeline-skips-an-input-and-crashes", {"config": {"eos.assignment": "subscribe"}}),
+    ],
+)
+def test_a_general_rule_needs_its_guarantee(name, context):
+    assert find_names(load(name), "log")
+    assert not find_names(load(name), "log", **context)
