@@ -42,6 +42,7 @@ def locate_request(history: History, operation: Operation, time_ns: float | None
 
     Without a time that lies within the operation, this is the index of its invocation.
     """
-    if time_ns is None or operation.end is None or not operation.start < time_ns <= operation.end:
+    done = operation.completion
+    if time_ns is None or done is None or not operation.start < time_ns <= done.time:
         return operation.invoke.index
     return history.ops[bisect_left(history.ops, time_ns, key=attrgetter("time"))].index

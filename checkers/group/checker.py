@@ -29,6 +29,7 @@ from ..violations import result_from_violations
 from .effects import (
     count_expired,
     find_lost_records,
+    find_misplaced_records,
     find_records_processed_twice,
     find_unsent_records,
 )
@@ -90,6 +91,7 @@ class GroupChecker(Checker):
                 every, effects, None if policy in EXACTLY_ONCE_POLICIES else Cause.AT_LEAST_ONCE
             ),
             *find_unsent_records(effects, seen),
+            *find_misplaced_records(effects, seen),
             *find_offset_regressions(
                 every,
                 collect_final_offsets(history.operations),

@@ -16,6 +16,7 @@ from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Operation
 from ..log.observations import Observations, Partition, Value, format_value
 from ..log.retention import Removal, Retention, Watermarks
+from ..log.version_order import offsets_by_value
 from ..violations import Violation, deduplicate_operations, quote_value
 from .steps import explain_lost_record, explain_repeat
 from .turns import (
@@ -151,6 +152,29 @@ def find_records_processed_twice(
         )
         for (partition, offset, _), effects in times.items()
         if len(effects) > 1
+    ]
+
+
+def find_misplaced_records(store: EffectStore, seen: Observations) -> list[Violation]:
+    """Find records that were processed at another offset than the final read has for them.
+
+    The checker `log` reports this too, unless the member was killed before it reported its poll.
+    """
+    if store.operation is None:
+        return []
+    places = {name: offsets_by_value(p.final.values) for name, p in seen.partitions.items() if p.final}
+    return [
+        Violation(
+            name="phantom-read",
+            where=each.partition,
+            sentence=f"the record at offset {offsets[0]} was processed as that of offset {each.offset}",
+            operations=(store.operation,),
+            value=each.value,
+            is_secondary=True,
+        )
+        for each in store.effects
+        if (offsets := places.get(each.partition, {}).get(each.value))
+        if each.offset not in offsets and each.offset >= seen.partitions[each.partition].log_start
     ]
 
 

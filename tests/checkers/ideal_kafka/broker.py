@@ -67,6 +67,7 @@ class Broker:
 
     def stop(self, state, partition, position, end, is_isolated):
         """Return nothing more to a final read until it appends a sentinel."""
+        position = max(position, state.get(("start", partition), 0))
         self._need("delivery", not _list_due(state, partition, position, end, is_isolated))
         return {}
 
