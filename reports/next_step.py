@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..harness.api.failures import SIGNATURE
+from ..harness.api.failures import CHECKERS
 from ..harness.api.settings import format_setting_value
 from ..harness.run.checking.advice import read_remarks
 from .blame import is_unstated
@@ -67,7 +67,7 @@ def suggest_next_step(
     anomalies = [
         a for r in result.get("results") or () for a in r.get("anomalies") or () if not a.get("allowed")
     ]
-    if anomalies and all(is_unstated(each) and SIGNATURE not in each["data"] for each in anomalies):
+    if anomalies and all(is_unstated(each) and each.get("name") not in CHECKERS for each in anomalies):
         faultless = result.get("without_faults")
         return (
             "Look up whether the server's manual permits this, and state its guarantee in the adapter. "

@@ -33,6 +33,7 @@ FINAL_READS = workload(
 
 class Append(ReadsAndWrites):
     description = "transactions that append to lists and read them (list-append)"
+    value_type: type | None = list
     settings: tuple[Setting, ...] = (
         *make_key_rotation_settings("append", "list"),
         make_transaction_length_setting("append"),

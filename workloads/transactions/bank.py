@@ -16,7 +16,7 @@ from ...harness.api.generators import Context, Generator, Rate, Repeat
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, ok
 from ..store_client import StoreClient
-from .client import CONTENTION, make_consistency_model_setting
+from .client import CONTENTION, make_consistency_model_setting, verify_type
 
 MAX_AMOUNT = 5
 """The maximum amount of one transfer."""
@@ -55,12 +55,15 @@ class Bank(Workload):
         store = _create_store_client(test, host)
         accounts, overdraft = _get_account_names(test.config), bool(test.config["bank.negative"])
 
+        async def read(transaction: Transaction, account: str) -> Any:
+            return verify_type(store, account, await transaction.read(account), int)
+
         async def transfer_between_accounts(op: Invocation) -> Completion:
             source, target, amount = op.value["from"], op.value["to"], op.value["amount"]
 
             async def move_money(transaction: Transaction) -> None:
-                left = (await transaction.read(source) or 0) - amount
-                there = await transaction.read(target) or 0
+                left = (await read(transaction, source) or 0) - amount
+                there = await read(transaction, target) or 0
                 if left < 0 and not overdraft:
                     raise DefiniteFailure(f"{source} has not enough: {left + amount}")
                 await transaction.write(source, left)
@@ -71,7 +74,7 @@ class Bank(Workload):
 
         async def read_all_accounts(op: Invocation) -> Completion:
             async def read_balances(transaction: Transaction) -> dict[str, Any]:
-                return {account: await transaction.read(account) for account in accounts}
+                return {account: await read(transaction, account) for account in accounts}
 
             return ok(await store.interact(read_balances, read_only=True))
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import MicroOperation, Transactions
+from ...harness.api.client_reports import report_reply
 from ...harness.api.generators import UNTHROTTLED, Context, Generator, Rate, Wait
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.workload import Client, Completion, Invocation, RealDefaults, Test, Workload, ok
@@ -102,6 +103,8 @@ class TransactionWorkload(Workload):
     default_concurrency = 10
     repeatable_final_reads = True
     independent_clients = True
+    value_type: type | None = None
+    """The type that the checker needs for each value that is read."""
 
     def reset(self, config: Mapping[str, Any]) -> None:
         raise NotImplementedError(f"{type(self).__name__} must implement reset()")
@@ -125,7 +128,11 @@ class TransactionWorkload(Workload):
         store: Transactions = test.system.client("transactions", test.cluster, host, test.config)
 
         async def run_transaction(op: Invocation) -> Completion:
-            return ok([list(done) for done in await store.transact(_parse_micro_operations(op.value))])
+            done = [list(step) for step in await store.transact(_parse_micro_operations(op.value))]
+            for step in done:
+                if self.value_type and step[0] == "r":
+                    verify_type(store, step[1], step[2], self.value_type)
+            return ok(done)
 
         return StoreClient({"txn": run_transaction}, store)
 
@@ -134,6 +141,16 @@ class TransactionWorkload(Workload):
 
     def final_generator(self, test: Test) -> Generator | None:
         return _FinalReads(self.get_final_read_keys())
+
+
+def verify_type(store: object, key: str, value: Any, kind: type) -> Any:
+    """Return a value that was read. If a bundled client has decoded another type, the server sent that.
+
+    A user's client may have made the mistake itself, which the checker explains.
+    """
+    if value is not None and type(value) is not kind and getattr(store, "is_bundled", False) is True:
+        raise report_reply(f"read {key}", value, "wrong-type")
+    return value
 
 
 def make_key_rotation_settings(

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ...api.anomalies import Cause, get_anomaly_definition
 from ...api.blame import count_max_nodes_powered_off
-from ...api.failures import SIGNATURE
+from ...api.failures import CHECKERS
 from ...api.history.history import History
 from ...api.permitted_anomalies import Cost
 from ...api.results import Anomaly, Blame, Result, UnsafeSetting
@@ -28,6 +28,8 @@ from ...drivers.kafka import ROLE
 
 LOSS = (Cause.GONE, "incompatible-order")
 """After a list has lost its end, later appends contradict the earlier reads."""
+CYCLES = ("G0", "G1c", "G-", "G2", "long-fork", "fractured-read")
+"""The prefixes of the anomalies that a transaction causes if it is lost after others have seen it."""
 DESCRIPTIVE = "this only describes the server, so change the server's configuration first"
 NO_KIP_890 = (
     "librdkafka lacks KIP-890, so a request that a fault delays can cause this on a correct broker: "
@@ -42,6 +44,7 @@ def review_blame(
 
     `terms` is None for a system that is no adapter file, and thus knows its own guarantee.
     """
+    has_loss = any(each.name == "lost-write" for result in results for each in result.anomalies)
 
     def review(anomaly: Anomaly) -> Anomaly:
         if anomaly.blame is not Blame.SERVER or anomaly.proof or anomaly.flaw or anomaly.allowed:
@@ -57,8 +60,11 @@ def review_blame(
             costs.append(Cost(ORDER.name, "none", "real-time", (Cause.STALE_COPY,), note=DESCRIPTIVE))
         if driver == LIBRDKAFKA and faults.ops and _has_driven_transactions(history, config):
             costs.append(Cost("driver", driver, "none", (Cause.LATE_REQUEST,), Blame.CLIENT, note=NO_KIP_890))
+        signs = {anomaly.name, *row.causes}
+        if has_loss and anomaly.name.startswith(CYCLES):
+            signs.add(Cause.GONE)
         for cost in costs:
-            if {anomaly.name, *row.causes}.intersection(cost.permits):
+            if signs.intersection(cost.permits):
                 choice = UnsafeSetting(cost.setting, cost.value, cost.safe, cost.note)
                 return replace(anomaly, blame=cost.blame, permitted_by=choice)
         if terms is None or terms.text or _is_covered(anomaly, config):
@@ -112,4 +118,4 @@ def _is_covered(anomaly: Anomaly, config: Mapping[str, Any]) -> bool:
     is_durable = bool(get_stated(config, DURABILITY) or get_stated(config, REPLICATION))
     is_ordered = bool(get_stated(config, ISOLATION) or get_stated(config, ORDER))
     may_be_loss = bool({anomaly.name, *row.causes}.intersection(LOSS))
-    return SIGNATURE not in anomaly.data and ((is_durable and may_be_loss) or (is_ordered and not row.writes))
+    return anomaly.name not in CHECKERS and ((is_durable and may_be_loss) or (is_ordered and not row.writes))

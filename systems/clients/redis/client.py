@@ -46,6 +46,8 @@ class DirectSets(DirectClient, SetCommands):
 
 
 class DirectTransactions(DirectClient):
+    is_bundled = True
+
     async def prepare(self) -> None:
         """Do nothing, because a list needs no schema."""
 

@@ -35,6 +35,8 @@ class SqlClient:
     If `connect_reader` is given, read-only transactions use that connection, for example to a replica.
     """
 
+    is_bundled = True
+
     def __init__(self, database: Database, connect: Connect, connect_reader: Connect | None = None) -> None:
         self._dialect = database.dialect
         self._writer = _Session(database, connect, creates_tables=True)

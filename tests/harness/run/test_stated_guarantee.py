@@ -18,7 +18,7 @@ def state(words):
     return dict(f"guarantee.{word}".split("=") for word in words.split())
 
 
-def review(name, fault, stated="", *, text="", driver="", f="txn", cited=4):
+def review(name, fault, stated="", *, text="", driver="", f="txn", cited=4, others=()):
     """Return the blame for an anomaly of the operation before (0) or after (4) a fault."""
     steps = [(0, f), (NEMESIS, fault) if fault else (0, f), (0, f)]
     ops = [
@@ -27,10 +27,12 @@ def review(name, fault, stated="", *, text="", driver="", f="txn", cited=4):
         for half, kind in enumerate(("invoke", "ok"))
     ]
     found = Result(
-        checker="c", verdict=Verdict.INVALID, anomalies=(Anomaly(name=name, summary="", ops=(cited,)),)
+        checker="c",
+        verdict=Verdict.INVALID,
+        anomalies=tuple(Anomaly(name=each, summary="", ops=(cited,)) for each in (name, *others)),
     )
     [result] = review_blame([found], History(ops), state(stated), Terms(text=text), driver)
-    [anomaly] = result.anomalies
+    anomaly = result.anomalies[0]
     assert result.verdict is Verdict.INVALID
     assert not anomaly.allowed
     return "violated" if "violated" in describe_blame(msgspec.to_builtins(anomaly)) else anomaly.blame
@@ -57,6 +59,11 @@ def review(name, fault, stated="", *, text="", driver="", f="txn", cited=4):
 )
 def test_blame(name, fault, stated, blame):
     assert review(name, fault, stated) == blame
+
+
+@pytest.mark.parametrize(("cited", "blame"), [(4, "configuration"), (0, "server")])
+def test_permitted_loss_explains_only_later_cycles(cited, blame):
+    assert review("G0-process", "power", "durability=write", cited=cited, others=["lost-write"]) == blame
 
 
 def test_guarantee_in_words_counts_as_stated():

@@ -8,11 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Indeterminate
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
 from chaos_harness.harness.api.topology import NodeInfo, Topology
 from chaos_harness.harness.api.wire_protocol import PROBE_TIMEOUT
+from chaos_harness.harness.api.workload import Invocation
 from chaos_harness.systems.clients.postgres.any_server import PostgresProtocol
 
 pytestmark = pytest.mark.long
@@ -205,3 +207,17 @@ def test_expired_transaction_may_have_committed(server):
 
     with pytest.raises(Indeterminate):
         server.run(PLAIN_BEGIN, commit)
+
+
+@pytest.mark.parametrize(("name", "f", "stored"), [("append", "txn", 95), ("bank", "read", [1])])
+def test_value_of_another_type_is_an_impossible_reply(server, name, f, stored):
+    async def read(client):
+        await client.transact([("w", "a0", stored)])
+        workload = registry.load("workloads", name)
+        config = parse_settings_and_fill_defaults(workload.settings, {})
+        test = SimpleNamespace(system=SimpleNamespace(client=lambda *_: client), cluster=None, config=config)
+        return await workload.client(test, 0, 0, "client-0").invoke(
+            Invocation(f=f, value=[["r", "a0", None]])
+        )
+
+    assert f"`read a0` returned {stored}" in server.run(PLAIN_BEGIN, read).error

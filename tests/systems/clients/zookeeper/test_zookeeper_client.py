@@ -9,7 +9,11 @@ from typing import Any
 
 import pytest
 
+from chaos_harness.checkers.lock import LockChecker
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Read
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
 from chaos_harness.systems.clients.zookeeper.any_server import KeeperProtocol
 from chaos_harness.systems.clients.zookeeper.client import KeeperKeyValue, KeeperLocks, KeeperSets
@@ -115,3 +119,23 @@ def test_quorum_read_needs_neither_create2_nor_data_at_the_root() -> None:
 
     assert asyncio.run(read()) == Read(None)
     assert requests[-2:] == [(set_data, b"/chaos-barrier"), (get_data, b"/r0")]
+
+
+@pytest.mark.parametrize(("extra", "names"), [({}, ["two-holders"]), ({"granted_ms": 2_000}, [])])
+def test_locks_are_checked_against_the_granted_lease(extra, names):
+    ops = [
+        Op(
+            index=2 * process + half,
+            time=process * 2_500_000_000,
+            process=process,
+            type=kind,
+            f=f,
+            key="l",
+            extra=extra,
+        )
+        for process, f in enumerate(("acquire", "acquire"))
+        for half, kind in enumerate(("invoke", "ok"))
+    ]
+    ops.append(Op(index=4, time=4 * 10**9, process=0, type="invoke", f="release", key="l"))
+    context = CheckContext(system="zookeeper", workload="lock", config={"lock.ttl.ms": 3_000})
+    assert [each.name for each in LockChecker().check(History(ops), context).anomalies] == names
