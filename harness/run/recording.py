@@ -110,11 +110,11 @@ class Recording(msgspec.Struct):
     history_full: bool = False
     """True if the main phase ended early, because it reached `rate.max.ops`."""
     waits: list[Wait] = msgspec.field(default_factory=list)
-    failovers: Failovers | None = None
     excess: ToleranceExceeded | None = None
     remarks: list[str] = msgspec.field(default_factory=list)
     failures: list[Failure] = msgspec.field(default_factory=list)
-    terms: Terms | None = None
-    """Those of the stored result, if a run is checked again."""
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""
+    failovers: Failovers | None = None
+    terms: Terms | None = None
+    """Those of the stored result, if a run is checked again."""

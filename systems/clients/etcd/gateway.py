@@ -113,7 +113,7 @@ class Gateway:
 
 
 @contextlib.contextmanager
-def translate_errors(timeout_s: float) -> Iterator[None]:
+def translate_errors(timeout_s: float, decode_error: type[Exception] = msgspec.DecodeError) -> Iterator[None]:
     """Raise `ConnectionError` for a timeout, a network error or a response that cannot be decoded."""
     try:
         yield
@@ -121,7 +121,7 @@ def translate_errors(timeout_s: float) -> Iterator[None]:
         raise ConnectionError(f"no response within {timeout_s:g} s") from None
     except ConnectionError:
         raise
-    except (OSError, msgspec.DecodeError) as error:
+    except (OSError, decode_error) as error:
         raise ConnectionError(_format_error(error)) from None
 
 
