@@ -6,7 +6,7 @@ protocol = "redis"
 nodes = 6
 ports = ["bus"]
 ready_seconds = 60
-settings = {"node_timeout": 15000, "min_replicas": 0, "max_lag": 10}
+settings = {"node_timeout": 15000, "min_replicas": 0, "max_lag": 10, "guarantee.replication": "asynchronous"}
 start = "redis-server {data}/redis.conf"
 config_files = {
     "redis.conf": """
