@@ -19,7 +19,13 @@ from ...api.wire_protocol import PROBE_HOST
 from ...nodes.server_user import wrap_server_command
 from .adapter import Adapter, to_adapter_error
 from .cluster_formation import build_node_info_for_client_host
-from .commands import expand_environment, expand_start_command, prepare_command, resolve_command
+from .commands import (
+    READY_COMMAND,
+    expand_environment,
+    expand_start_command,
+    prepare_command,
+    resolve_command,
+)
 from .node import PROMOTED, build_start_function_argument
 from .node_info import StartingNode
 from .services import read_services
@@ -92,6 +98,16 @@ async def recover(adapter: Adapter, cluster: Cluster) -> None:
     """Run the adapter's `recover` once: a function with all nodes, or a command beside one of them."""
     nodes = [await build_node_info_for_client_host(adapter, cluster, n, PROBE_HOST) for n in cluster.members]
     await _run(adapter, RECOVER, cluster, max(cluster.members, key=cluster.running), nodes)
+
+
+async def check_readiness(adapter: Adapter, cluster: Cluster) -> str:
+    """Run the adapter's `ready_command` beside each node, and return the first error or an empty string."""
+    try:
+        for name in cluster.members if adapter.get(READY_COMMAND) is not None else ():
+            await _run(adapter, READY_COMMAND, cluster, name, None)
+    except UserError as error:
+        return str(error).removeprefix(f"{adapter.path}: ")
+    return ""
 
 
 async def _run(adapter: Adapter, key: str, cluster: Cluster, name: str, argument: object) -> None:

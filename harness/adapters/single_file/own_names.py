@@ -39,6 +39,7 @@ DEPLOYMENT_KEYS: Mapping[str, Callable[[Any], bool]] = {
     "nodes": lambda value: type(value) is int,
     "promote": _is_action,
     "proxy": lambda value: isinstance(value, str),
+    "ready_command": lambda value: isinstance(value, str | list | tuple),
     "recover": _is_action,
     "recover_offline": lambda value: isinstance(value, bool),
     "without_data": lambda value: isinstance(value, list | tuple) and all(isinstance(n, str) for n in value),

@@ -380,6 +380,9 @@ class SingleFileSystem(ExternalSystem):
                     if down := [name for name in needed if not cluster.running(name)]:
                         await self._start_again(cluster, down[0])
                     await asyncio.sleep(POLL_S)
+                while lacking := await deployment.check_readiness(self.adapter, cluster):
+                    self.lacking = lacking
+                    await asyncio.sleep(5 * POLL_S)
                 await self._wait_for_proxy(cluster)
         except TimeoutError:
             why = f"not ready after {limit_s:.0f} s (--set {READY.name}=…): {self.lacking}"

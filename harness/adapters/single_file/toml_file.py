@@ -59,6 +59,7 @@ class Description(msgspec.Struct, kw_only=True):
     survives_disk_loss: bool | None = None
     nodes: int | None = None
     without_data: list[str] | None = None
+    ready_command: str | list[str] | None = None
     proxy: str | None = None
     promote: str | list[str] | None = None
     recover: str | list[str] | None = None

@@ -60,7 +60,7 @@ def check_commands(
             aside = data.with_name(COPIES)
             commands = {
                 key: resolve_command(adapter, trial, key, expand_start_command(adapter, trial, key), aside)
-                for key in ("start", INIT, *([READY_COMMAND] if adapter.service else ()))
+                for key in ("start", INIT, READY_COMMAND)
                 if adapter.get(key) is not None
             }
     return {

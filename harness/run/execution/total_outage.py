@@ -36,8 +36,9 @@ async def recover_from_outages(run: RunContext, injector: Injector) -> AsyncIter
 def doubt_failed_recoveries(recording: Recording) -> None:
     """Keep the server from being blamed for an outage that the adapter's `recover` failed to end."""
     if any(problem.code == RECOVER_FAILED for problem in recording.problems):
+        causes = {each.cause for each in recording.failures if each.kind == FAILED_RECOVERY}
         recording.failures[:] = [
-            replace(each, doubt="the adapter's `recover` failed") if each.kind == FAILED_RECOVERY else each
+            replace(each, doubt="the adapter's `recover` failed") if each.cause in causes else each
             for each in recording.failures
         ]
 

@@ -47,6 +47,8 @@ def format_repro_command(spec: Spec, *, schedule_file: str = "schedule.json") ->
         always = ALWAYS_SHOWN_FIELDS | ({"time_limit_ms"} if _has_own_time_limit(spec) else set())
         if registry.is_adapter_file_path(spec.system):  # Its default size is not that of `Spec`.
             always |= {"nodes"}
+            if gets_default_overtime(spec) and OVERTIME.name not in spec.settings:
+                always |= {"time_limit_ms"}  # Without it, the waits for failovers would extend the run.
         if "time_limit_ms" not in always and gets_default_overtime(spec):
             command = Command(arguments=(), implied=Spec(settings={OVERTIME.name: DEFAULT_MS}))
     default = command.implied

@@ -61,6 +61,7 @@ def test_older_adapter_keeps_its_names(plan, text):
         ('without_data = ["n1", "n2", "n3"]', "must hold data"),
         ('promote = "true {prot}"', "unknown placeholder"),
         ('recover = "no-such-program {n2_data}"', "was not found"),
+        ('ready_command = "no-such-program"', "was not found"),
         ("recover_offline = true", "needs `recover`"),
     ],
 )
