@@ -62,9 +62,9 @@ def explain_duplicate_row(
     """Yield the steps in which the first two `batches` wrote one record to the database."""
 
     def get_write_time(batch: Operation) -> int:
-        # The history has only the two ends of a batch. Unless it stalled first, it wrote near the start.
-        is_late = batch.invoke.extra.get("at") == "polled" and build_stall_steps(batch)
-        return (batch.end or 0) if is_late else batch.start
+        # The history has only the two ends of a batch. Unless it stalled afterwards, it wrote near the end.
+        is_early = batch.invoke.extra.get("at") == "written" and build_stall_steps(batch)
+        return batch.start if is_early or batch.end is None else batch.end
 
     record = quote_value(value)
     for repeat, batch in enumerate(sorted(batches, key=get_write_time)[:2]):

@@ -123,7 +123,8 @@ def test_verdict_timeline_and_witness_are_there_and_fit(
     assert "Invalid" in page.find_element(By.ID, "verdict").text
     for canvas in ("#faults", "#throughput canvas", "#latency canvas", "#clients", "#cluster", "#axis"):
         assert painted(page, canvas) > 5, f"{canvas} is empty"
-    assert "900:42" in page.find_element(By.CSS_SELECTOR, "#anomaly-0 .sentence").text
+    for selector in ("#broken + .explanation", "#anomaly-0 .story"):
+        assert "900:42" in page.find_element(By.CSS_SELECTOR, selector).text
     assert page.find_elements(By.CSS_SELECTOR, "#anomaly-0 svg circle")
     assert page.find_elements(By.CSS_SELECTOR, "#list .row")
     wide = page.execute_script("return document.documentElement.scrollWidth - innerWidth")
