@@ -13,6 +13,7 @@ import msgspec
 from ...api.credentials import reuse_secrets
 from ...api.disk_settings import DISK_LOG_KEEP
 from ...api.errors import UserError
+from ...api.failures import ACCEPT_AS
 from ...api.formatting import shorten_path
 from ...api.history.history import encode_history_as_json_lines
 from ...api.history.ops import NEMESIS, Op
@@ -85,6 +86,10 @@ def store_finding(
 
 
 def _add_cause(anomaly: Anomaly, state: CrashState) -> Anomaly:
+    if signature := anomaly.data.get(ACCEPT_AS):
+        # The earlier faults differ between recordings, and the next search must get the same signature.
+        data = {**anomaly.data, ACCEPT_AS: f"{signature.partition('@')[0]}@power"}
+        anomaly = msgspec.structs.replace(anomaly, data=data)
     entries = [TimelineEntry(state.time, sentence) for sentence in state.explanation]
     at = sum(entry.time <= state.time for entry in anomaly.story)
     return msgspec.structs.replace(anomaly, story=(*anomaly.story[:at], *entries, *anomaly.story[at:]))
