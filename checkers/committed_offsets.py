@@ -173,15 +173,19 @@ class _Register:
                 checked.append((fetch, sources))
         ranks = (_get_start, _get_generation, lambda each: each.offset or 0)
         newest = [RunningMax((get_end_index(x.operation), rank(x), x) for x in known) for rank in ranks]
+        newest.append(RunningMax((_get_deadline(x), x.generation, x) for x in self._acknowledged))
         inherited = RunningMax(
             (x.generation, _get_start(x), x) for x in self._acknowledged if x.generation >= 0
         )
+        has_faults = self._seen is None or bool(self._seen.history.faults)
         floor = min((each.offset for each in self._rewinds), default=math.inf)
 
         def replaces(newer: Write | Fetch, source: Write, offset: int) -> bool:
+            # A commit that timed out can be in the log, and show only once another coordinator has loaded it.
+            may_be_hidden = has_faults and isinstance(newer, Fetch) and not source.is_acknowledged
             return (
                 _get_deadline(source) < _get_start(newer)
-                or (has_generations and _fences(newer, source))
+                or (has_generations and not may_be_hidden and _fences(newer, source))
                 or offset < min(newer.offset or 0, floor)
             )
 

@@ -60,7 +60,10 @@ def find_forgotten_groups(
             killed.append(operation)
         elif (group := done.extra.get("group")) is not None:
             for name, offset in done.extra.get("assigned", ()):
-                fetches[group].append(Fetch(str(name), int(offset), operation, is_position=True))
+                log = seen.partitions.get(str(name)) if seen else None
+                # Such a position may be the start of the log, at which an expired group begins again.
+                if log is None or not 0 < offset <= log.log_start:
+                    fetches[group].append(Fetch(str(name), int(offset), operation, is_position=True))
             for name, offset in {str(name): int(offset) + 1 for name, offset, _ in done.value or ()}.items():
                 # These polls do not record retries, so an earlier attempt of any commit may still arrive.
                 writes[group].append(Write(name, offset, operation, False, may_rewind=True))

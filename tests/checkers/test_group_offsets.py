@@ -4,6 +4,7 @@ import pytest
 
 from chaos_harness.checkers.group.offsets import find_offset_regressions
 from chaos_harness.checkers.group.turns import parse_poll_cycles
+from chaos_harness.checkers.log.observations import collect_observations
 from chaos_harness.harness.api.history.history import HistoryWriter
 
 
@@ -52,3 +53,23 @@ def test_a_lower_offset_needs_a_commit_that_explains_it(steps, fetched, is_legal
             writer.append(process, kind, "consume", value=value, extra=extra)
     turns = parse_poll_cycles(writer.to_history().operations)
     assert [found.value for found in find_offset_regressions(turns)] == ([] if is_legal else [fetched])
+
+
+@pytest.mark.parametrize(
+    ("has_fault", "commit", "is_legal"), [(True, None, True), (False, None, False), (True, 15, False)]
+)
+def test_only_a_new_coordinator_reveals_a_commit_of_an_earlier_generation(has_fault, commit, is_legal):
+    writer = HistoryWriter(None, lambda: 0)
+    if has_fault:
+        writer.append("nemesis", "invoke", "kill")
+    for step in (
+        turn(1, 1, commit=10),
+        LATE_20,
+        turn(2, 2, fetched=10, commit=commit),
+        turn(3, 3, fetched=20),
+    ):
+        for process, kind, value, extra in step:
+            writer.append(process, kind, "consume", value=value, extra=extra)
+    seen = collect_observations(writer.to_history())
+    found = find_offset_regressions(parse_poll_cycles(seen.operations), (), seen, has_generations=True)
+    assert [each.name for each in found] == ([] if is_legal else ["phantom-offset"])

@@ -110,12 +110,14 @@ class Broker:
             state, ("generation", partition), generation
         )
 
-    def store(self, state, offsets, generation=None):
+    def store(self, state, offsets, generation=None, fence="generation"):
+        """Store a commit. With the fence `committer`, a new coordinator has found it in its log."""
         changes = {}
         for partition, offset in offsets:
             changes["offsets", partition] = (*state.get(("offsets", partition), (None,)), offset)
             if generation is not None:
-                self._need("generation", generation >= state.get(("generation", partition), 0))
+                self._need("generation", generation >= state.get((fence, partition), 0))
+                changes |= _raise(state, ("committer", partition), generation)
                 changes |= _raise(state, ("generation", partition), generation)
         return changes
 

@@ -60,7 +60,7 @@ class _Translator:
         self.threads, self._events, self._producers = [], events, set()
         self._positions = defaultdict(dict)
         self._read_at, self._committed, self._fetched = defaultdict(set), set(), defaultdict(set)
-        self._sent_at = {}
+        self._sent_at, self._has_faults = {}, any(event["process"] == "nemesis" for event in events)
         for index, event in enumerate(events):
             value = event.get("value")
             for each in (value if isinstance(value, list) else [value]) if event["f"] == "send" else ():
@@ -180,7 +180,8 @@ class _Translator:
             wait = self._wait_until(next(times, 0))
             if commit["outcome"] != "refused":
                 (thread := self._fork()).add(wait)
-                store = "store", commit["offsets"], commit.get("generation")
+                fence = "committer" if self._has_faults and commit["outcome"] != "ok" else "generation"
+                store = "store", commit["offsets"], commit.get("generation"), fence
                 thread.add(store, is_required=commit["outcome"] == "ok")
         for name, fetched in self._fetched.items() if op["type"] == "info" and not op.get("commits") else ():
             # It was killed, and may have committed any record that had been sent.

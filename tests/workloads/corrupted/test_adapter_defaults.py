@@ -224,7 +224,7 @@ def test_records_that_only_a_sentinel_releases_are_not_valid(run):
     def withhold(call, batches):
         return [each for each in batches if each.offset < kafka_cases.VICTIM or call.partition in released]
 
-    assert run("produce", [watch, withhold]) == {"unknown"}
+    assert run("produce", [watch, withhold], {"final.contract": False}) == {"unknown"}
     released.clear()
     assert run("produce", [watch, withhold], {"final.sentinel": False}) & {"consumer-stuck", "stall"}
 
