@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kio.schema.errors import ErrorCode
+
 from .....harness.api.node import Address
 from .partition import Scratch
 
@@ -69,7 +71,7 @@ class _Group:
     async def _fetch(self) -> str:
         topics = [{"name": self._topic.name.topic, "partition_indexes": [0]}]
         response = await self._topic.session.call(
-            self.coordinator, "OffsetFetch", group_id=self.name, topics=topics
+            self.coordinator, "OffsetFetch", ErrorCode.group_id_not_found, group_id=self.name, topics=topics
         )
         offset = max((p.committed_offset for topic in response.topics for p in topic.partitions), default=-1)
         return NO_COMMIT if offset < 0 else f"offset {offset}"

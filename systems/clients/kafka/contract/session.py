@@ -76,8 +76,8 @@ class Session:
             self._brokers[address] = BrokerProbe(address, timeout_ms=int(self._settle_s * 1000))
         return await self._brokers[address].call(name, **fields)
 
-    async def call(self, address: Address, name: str, /, **fields: Any) -> Any:
-        """Send a request until it succeeds. Raises `Untested` if it does not."""
+    async def call(self, address: Address, name: str, /, *harmless: ErrorCode, **fields: Any) -> Any:
+        """Send a request until it succeeds or has a `harmless` error. Raises `Untested` otherwise."""
 
         def is_final(response: Any) -> bool:
             error = find_error(response)
@@ -86,7 +86,7 @@ class Session:
             return not error.retriable or error in unknown
 
         response = await self.repeat(lambda: self.send(address, name, **fields), is_final)
-        if error := find_error(response):
+        if (error := find_error(response)) and error not in harmless:
             raise Untested(f"{name} returned {error.name.upper()}")
         return response
 
