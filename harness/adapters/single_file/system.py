@@ -132,6 +132,7 @@ class SingleFileSystem(ExternalSystem):
         self._rejection: str | None = None
         """The latest value of `lacking` that was caused by a `DefiniteFailure`."""
         self._config: Mapping[str, Any] = {setting.name: setting.default for setting in self.settings}
+        self._is_recovering = False
         self._formed: Cluster | None = None
         self._asked_of: Cluster | None = None
         self._written: tuple[int, float] | None = None
@@ -417,9 +418,12 @@ class SingleFileSystem(ExternalSystem):
     async def recovered(self, cluster: Cluster) -> None:
         # A probe value written before the faults does not show that the cluster has recovered.
         self._written = None
-        self.lacking = NO_ANSWER
+        if not self._is_recovering:  # Otherwise an interrupted wait has already found the reason.
+            self.lacking = NO_ANSWER
+        self._is_recovering = True
         await super().recovered(cluster)
         await self._wait_for_proxy(cluster)
+        self._is_recovering = False
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         """Return True if every node responds, and every node that serves reads returns the value that this
