@@ -190,3 +190,11 @@ def test_a_node_that_rejoins_without_bootstrap_breaks_no_rule():
     )
     anomalies = execute_spec(spec, root=None).result.anomalies
     assert {each.permitted_by and each.permitted_by.setting for each in anomalies} == {"auto.bootstrap"}
+
+
+def test_committing_first_is_no_hazard_of_duplicates():
+    plan = resolve_plan(
+        Spec(workload="group", settings={"group.policy": "commit-before", "group.once": True})
+    )
+    hazards = list_hazards(plan.spec, plan.system, plan.workload.checkers)
+    assert [each.anomalies[0] for each in hazards] == ["consume-lost"]
