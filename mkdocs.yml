@@ -47,6 +47,7 @@ nav:
       - asyncio code: guides/asyncio.md
   - Test a system:
       - Supported servers: guides/servers.md
+      - Does my failover lose data?: guides/failover.md
       - Transaction isolation: guides/transactions.md
       - Kafka's guarantees: guides/kafka.md
       - Quorums, clocks and counters: guides/quorum-store.md

@@ -26,6 +26,7 @@ FIRST_BLOCK = re.compile(r"# .+\n\n```console\n((?:\$ .+\n)+)(.+)\n")
 
 NEED_A_SERVER = {
     "servers",
+    "failover",
     "apache-kafka",
     "transactions",
     "kafka-clients",
