@@ -14,7 +14,7 @@ from chaos_harness.harness.api.checker import CheckContext, Checker
 from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.results import Blame
 
-FROM_EVIDENCE = {"crash", "failed-recovery", "stall"}
+FROM_EVIDENCE = {"crash", "failed-recovery", "stall", "impossible-reply"}
 """No history shows these anomalies.
 
 They come from a run's `failures.json`, and tests/harness/run covers them.
