@@ -8,24 +8,30 @@ import csv
 import io
 import json
 import os
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+import msgspec
 from markupsafe import Markup
 
 from ..harness.api.anomalies import severity_sort_key
 from ..harness.api.formatting import format_count
 from ..harness.api.hazards import UnshownHazard
+from ..harness.campaign.sweep.cells import Cell, group_unshown
 from ..harness.files.atomic_write import write_atomically
 from .html import HERE, compute_csp_hash, get_jinja_environment
+from .impact_strips import draw_strips
+from .trade_offs import build_tables, list_entries, list_notes
 
 MATRIX = "matrix.json"
 SUMMARY = "summary.json"
 PAGE = "matrix.html"
 TABLE = "matrix.csv"
 MEASURES = ("available", "p50_ms", "p99_ms")
+SUFFIXES = {"median": "", "low": "_low", "high": "_high"}
 COLUMNS = (
     "configuration",
     "nemesis",
@@ -81,6 +87,8 @@ def render_sweep_results_as_html(
     not_shown: Sequence[UnshownHazard] = (),
 ) -> str:
     found = {(cell["row"], cell["nemesis"]): _cell_data(cell, folder) for cell in cells}
+    summaries = msgspec.convert(cells, list[Cell])
+    entries = list_entries(summaries)
     style = "".join(
         (HERE / "templates" / name).read_text(encoding="utf-8") for name in ("style.css", "matrix.css")
     )
@@ -92,7 +100,11 @@ def render_sweep_results_as_html(
             matrix=matrix,
             tested=tested,
             models=models,
-            not_shown=not_shown,
+            not_shown=group_unshown(summaries) or ({(): not_shown} if not_shown else {}),
+            picture=draw_strips(summaries),
+            worst_nemesis=max(found, key=lambda place: found[place]["worst"])[1] if found else None,
+            costs=build_tables(entries),
+            notes=list(list_notes(entries)),
             warning=warning,
             rows=[(row, [found.get((row["name"], n)) for n in matrix["nemeses"]]) for row in matrix["rows"]],
             runs=sum(cell["runs"] for cell in cells),
@@ -115,12 +127,18 @@ def render_sweep_results_as_html(
 
 def render_sweep_results_as_csv(cells: list[Mapping[str, Any]]) -> str:
     """Return a sweep's results as CSV. Each combination of configuration and nemesis has one row per
-    anomaly found, or a single row if it had none.
+    anomaly found, or a single row if it had none. After `COLUMNS`, each figure has its median, its lowest
+    and its highest value.
     """
     text = io.StringIO()
     lines = csv.writer(text, lineterminator="\n")
-    lines.writerow(COLUMNS)
+    units = {name: each["unit"] for cell in cells for name, each in cell.get("figures", {}).items()}
+    added = [
+        _name_column(name, unit) + suffix for name, unit in units.items() for suffix in SUFFIXES.values()
+    ]
+    lines.writerow([*COLUMNS, *added])
     for cell in cells:
+        figures = [cell.get("figures", {}).get(name, {}).get(key) for name in units for key in SUFFIXES]
         lost = cell["lost"] or {}
         measured = (lost.get("value"), lost.get("low"), lost.get("high"), *(cell[n] for n in MEASURES))
         for name, count in _sort_anomaly_counts_by_severity(cell["found"]) or [("", 0)]:
@@ -133,8 +151,14 @@ def render_sweep_results_as_csv(cells: list[Mapping[str, Any]]) -> str:
                     cell["verdicts"].get("unknown", 0),
                 ]
                 + [name, count, share.get("low"), share.get("high"), *measured, cell["prediction"]]
+                + figures
             )
     return text.getvalue()
+
+
+def _name_column(figure: str, unit: str) -> str:
+    """Return a name such as `write_outage_s`."""
+    return "_".join(re.findall(r"\w+", f"{figure} {unit.replace('%', 'percent')}"))
 
 
 def _escape_csv_formula(name: str) -> str:
@@ -204,16 +228,8 @@ def _cell_data(cell: Mapping[str, Any], folder: Path) -> dict[str, Any]:
         "anomalies": [
             (name, count, links.get(name)) for name, count in _sort_anomaly_counts_by_severity(cell["found"])
         ],
-        "p50": _format_duration(cell["p50_ms"]),
-        "p99": _format_duration(cell["p99_ms"]),
         "unknowns": cell["verdicts"].get("unknown", 0),
     }
-
-
-def _format_duration(milliseconds: float | None) -> str:
-    if milliseconds is None:
-        return "–"
-    return f"{milliseconds:.3g} ms" if milliseconds < 1000 else f"{milliseconds / 1000:.1f} s"
 
 
 def _make_report_link(run: str | None, folder: Path) -> str | None:

@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from ..harness.api.impact import Impact
 from ..harness.api.masking import mask_secrets_in_nested_settings
 from ..harness.api.spec import Spec
 from ..harness.run.stored.store import RESULT, SPEC
@@ -29,6 +30,7 @@ class RunSummary(msgspec.Struct, frozen=True):
     problems: tuple[str, ...]
     chosen: tuple[str, ...] = ()
     """The profile, settings and bugs that the user chose, such as `acks=1`."""
+    impact: Impact | None = None
 
 
 class Difference(msgspec.Struct, frozen=True):
@@ -59,6 +61,7 @@ class _RunResult(msgspec.Struct):
     ops: dict[str, int] = {}
     faults: dict[str, int] = {}
     versions: list[str] = []
+    impact: Impact | None = None
 
 
 def read_run_summary(directory: Path) -> RunSummary:
@@ -90,6 +93,7 @@ def read_run_summary(directory: Path) -> RunSummary:
         {title: dict(_flatten_nested_values(values)) for title, values in sections.items()},
         tuple(problems),
         tuple(_list_choices(spec)),
+        result.impact,
     )
 
 

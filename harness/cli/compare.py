@@ -9,6 +9,7 @@ import click
 import msgspec
 
 from ...reports.run_summary import Difference, find_differences_between_runs, read_run_summary
+from ...reports.trade_offs import Entry, format_trade_offs
 from ..api.formatting import join_names_as_english_list
 from ..run.stored import store
 from . import options
@@ -21,7 +22,9 @@ from . import options
 @options.add_json_option
 @options.add_debug_option
 def command(first: Path, second: Path, metrics: bool, as_json: bool) -> int:
-    """Print the options, settings and results that differ between two run directories."""
+    """Print the options, settings and results that differ between two run directories, and what each run
+    lost and cost.
+    """
     directories = [store.find_run_directory(run) for run in (first, second)]
     summaries = [read_run_summary(directory) for directory in directories]
     for directory, summary in zip(directories, summaries, strict=True):
@@ -30,12 +33,17 @@ def command(first: Path, second: Path, metrics: bool, as_json: bool) -> int:
     differences = [
         each for each in find_differences_between_runs(*summaries) if metrics or each.section != "Metrics"
     ]
+    impacts = [each.impact for each in summaries]
     if as_json:
         runs = [str(directory) for directory in directories]
-        click.echo(msgspec.json.encode({"runs": runs, "differences": differences}).decode())
+        click.echo(
+            msgspec.json.encode({"runs": runs, "differences": differences, "impact": impacts}).decode()
+        )
     else:
         click.echo(f"first:  {directories[0]}\nsecond: {directories[1]}")
         _print_differences_between_runs(differences)
+        for line in format_trade_offs(list(map(Entry.of_run, ("first", "second"), impacts)), "run"):
+            click.echo(line)
     return 0
 
 

@@ -16,7 +16,7 @@ from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep.cells import list_unshown_by_rows
 from ..campaign.sweep.experiment import describe_experiment, list_unused_options
-from ..campaign.sweep.matrix import Row, name_configuration
+from ..campaign.sweep.matrix import Row, list_studies, load_matrix, name_configuration
 from ..campaign.sweep.study import summarize_study
 from . import options
 from .help_sections import SectionedCommand
@@ -27,6 +27,7 @@ from .sweep import (
     find_sweeps_to_resume,
     load_matrix_with_options,
     print_sweep_models,
+    print_tables,
     print_unshown_hazards,
     reject_resume_conflicts,
     report_early_stop,
@@ -36,17 +37,18 @@ from .sweep import (
 
 
 @click.command("study", cls=SectionedCommand, sections={"Matrix": "--vary --nemesis"})
-@click.argument("question")
+@click.argument("question", required=False)
 @add_sweep_options
 @with_series_options("study", out=sweeps.DEFAULT_ROOT, has_test=True)
 @options.add_debug_option
 def command(
-    question: str, given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
+    question: str | None, given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
 ) -> int:
-    """Run the same tests as `chaos sweep`, but answer a question in prose instead of printing a table.
+    """Run the same tests as `chaos sweep`, and answer in prose what each setting loses and what it costs.
 
-    QUESTION is a matrix file with a `question` key, the name of a bundled matrix, the directory of an
-    interrupted study, or the question itself, combined with the options of `chaos sweep`.
+    QUESTION is the name of a bundled study or matrix, a matrix file with a `question` key, the directory of
+    an interrupted study, or the question itself, combined with the options of `chaos sweep`. Without it, the
+    bundled studies are listed.
 
     Example: chaos study "Does acks=1 lose data?" --workload produce --nemesis kill --vary acks=1,all
 
@@ -54,11 +56,16 @@ def command(
     The summary states which anomalies occurred under which conditions, in how many runs, and the statistical
     confidence for those that did not occur. The exit code is 3 if a cell of the matrix is inconclusive.
     """
+    if question is None:
+        if given or vary or series.resume:
+            raise UserError('name a study, or ask a question: chaos study "Does acks=1 lose data?" OPTIONS')
+        _print_studies(series.as_json)
+        return VALID
     folder = _find_or_create_sweep(question, given, vary, series)
     asked = sweeps.read_stored_sweep_definition(folder)
     budget = Budget(series.budget_s)
     cells = run_sweep_with_progress(folder, where, series.jobs, quiet=series.as_json, budget=budget)
-    summary = summarize_study(cells, list_unused_options(asked))
+    summary = summarize_study(cells, list_unused_options(asked), asked.measures or ())
     tested, *details = describe_experiment(asked)
     code = VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN
     if report_early_stop(folder, cells, budget, command="chaos study"):
@@ -68,14 +75,19 @@ def command(
             "question": asked.question,
             "tested": [tested, *details],
             "answer": summary,
+            "cells": cells,
         }
         if hazards := list_unshown_by_rows(cells):
             result["not_shown"] = hazards
         click.echo(msgspec.json.encode(result | {"dir": str(folder)}).decode())
         return code
     click.secho(summary[-1], bold=True)
+    click.echo(f"\nAsked: {asked.question or asked.about}")
+    if asked.question and asked.about:
+        click.echo(f"Setup: {asked.about}")
+    click.echo()
+    print_tables(asked, cells)
     print_unshown_hazards(cells)
-    click.echo(f"Asked: {asked.question or asked.about}")
     click.secho(f"Tested: {tested}", bold=True)
     for line in details:
         click.echo(f"  {line}")
@@ -87,13 +99,24 @@ def command(
     return code
 
 
+def _print_studies(as_json: bool) -> None:
+    questions = {name: load_matrix(name).question for name in list_studies()}
+    if as_json:
+        click.echo(msgspec.json.encode({"studies": questions}).decode())
+        return
+    width = max(map(len, questions))
+    for name, question in questions.items():
+        click.echo(f"{name:<{width}}  {question}")
+    click.echo("\nRun one with `chaos study NAME`. `chaos study --help` shows how to ask your own question.")
+
+
 def _find_or_create_sweep(
     question: str, given: Mapping[str, Any], vary: tuple[str, ...], series: SeriesOptions
 ) -> Path:
     """Return the directory of the sweep for `question`: the given directory if a study is resumed, or else
     a new one.
     """
-    if Path(question).is_dir():
+    if Path(question).is_dir() and (question not in list_studies() or Path(question, sweeps.MATRIX).exists()):
         reject_resume_conflicts(question, "question", "resume")
         return Path(question).resolve()
     if question.strip().endswith("?"):

@@ -22,10 +22,12 @@ from ..campaign.runs import RunLine
 from ..campaign.shard import Shard
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep import matrix
-from ..campaign.sweep.cells import Cell, list_unshown_by_rows
+from ..campaign.sweep.cells import Cell, group_unshown
 from ..campaign.sweep.experiment import describe_experiment, list_unused_options
+from ..campaign.sweep.figures import LOST
 from ..campaign.sweep.study import summarize_study
 from ..campaign.sweep.table import Table
+from ..campaign.sweep.trade_off import quote_rows
 from . import options
 from .help_sections import SectionedCommand
 from .output import describe_models, print_models
@@ -112,8 +114,8 @@ def add_sweep_options(command: F) -> F:
 def command(
     named: tuple[str, ...], given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
 ) -> int:
-    """Run every configuration under every nemesis, with many seeds each, and print a table of the anomalies
-    found. `chaos study` runs the same tests, but answers a question in prose.
+    """Run every configuration under every nemesis, with many seeds each, and print the anomalies found, the
+    writes lost, the outages and the latency. `chaos study` runs the same tests, but leads with the answer.
 
     Example: chaos sweep --workload produce --nemesis kill,partition --vary acks=0,1,all --seeds 20
 
@@ -356,24 +358,10 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
     if as_json:
         click.echo(msgspec.json.encode({"dir": str(folder), "cells": cells}).decode())
         return
-    from ...reports.html import write_report
-    from ...reports.matrix import render_markdown_table
-
-    for path in dict.fromkeys(e.dir for cell in cells for e in cell.examples if e.dir is not None):
-        try:
-            if Path(path).exists() and not (Path(path) / "report.html").exists():
-                write_report(Path(path))
-        except Exception as error:
-            click.echo(
-                f"chaos: the report of {path} could not be written: {type(error).__name__}: {error}", err=True
-            )
-    encoded = [msgspec.to_builtins(cell) for cell in cells]
-    click.echo(
-        render_markdown_table(msgspec.to_builtins(sweeps.read_stored_sweep_definition(folder)), encoded)
-    )
-    click.echo("Each cell gives the runs with an anomaly, out of all its runs.")
+    asked = sweeps.read_stored_sweep_definition(folder)
+    print_tables(asked, cells)
     for cell in cells:
-        if cell.lost is not None and cell.lost.value:
+        if cell.lost is not None and cell.lost.value and LOST not in cell.figures:
             click.echo(
                 f"{cell.row} under {cell.nemesis} lost {100 * cell.lost.value:.2g} % "
                 "of the acknowledged writes"
@@ -382,19 +370,38 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
             click.echo(f"{cell.row} under {cell.nemesis}: {sentence}")
         if cell.missed:
             click.echo(f"{cell.row} under {cell.nemesis} is inconclusive: {cell.missed}")
-    print_sweep_models(sweeps.read_stored_sweep_definition(folder))
+    print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
-    click.echo(summarize_study(cells)[-1])
+    click.echo(summarize_study(cells, measures=asked.measures or ())[-1])
     print_unshown_hazards(cells)
     for cell in [cell for cell in cells if cell.unrecovered][:1]:
         click.echo(f"unknown: {cell.row} under {cell.nemesis}: {cell.unrecovered}")
 
 
+def print_tables(asked: matrix.Matrix, cells: list[Cell]) -> None:
+    """Print the table of the anomalies, and below it that of the loss and the costs."""
+    from ...reports.matrix import render_markdown_table
+    from ...reports.trade_offs import format_trade_offs, list_entries
+
+    click.echo(render_markdown_table(msgspec.to_builtins(asked), msgspec.to_builtins(cells)))
+    click.echo("Each cell gives the runs with an anomaly, out of all its runs.")
+    for line in format_trade_offs(list_entries(cells)):
+        click.echo(line)
+    click.echo()
+    known = dict.fromkeys(name for cell in cells for name in cell.figures)
+    for name in asked.measures or ():
+        if known and name not in known:
+            print_warning(f"measures: no run measured '{name}': choose from {', '.join(known)}")
+
+
 def print_unshown_hazards(cells: list[Cell]) -> None:
     from ...reports.hazards import format_hazards
 
-    for line in format_hazards(list_unshown_by_rows(cells), "  "):
-        click.echo(line)
+    for rows, hazards in sorted(group_unshown(cells).items(), key=lambda group: bool(group[0])):
+        if rows:
+            click.echo(f"With {quote_rows(rows)}:")
+        for line in format_hazards(hazards, "  "):
+            click.echo(line)
 
 
 def print_sweep_models(asked: matrix.Matrix) -> None:
@@ -405,18 +412,28 @@ def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
     """Write the sweep's table as an HTML page and return its path. Raises `UserError` if it cannot be
     written.
     """
+    from ...reports.html import write_report
     from ...reports.matrix import write_matrix_files
 
+    for run in dict.fromkeys(e.dir for cell in cells for e in cell.examples if e.dir is not None):
+        try:
+            if Path(run).exists() and not (Path(run) / "report.html").exists():
+                write_report(Path(run))
+        except Exception as error:
+            click.echo(
+                f"chaos: the report of {run} could not be written: {type(error).__name__}: {error}", err=True
+            )
     try:
         asked = sweeps.read_stored_sweep_definition(folder)
         models = describe_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
         path: Path = write_matrix_files(
             folder,
-            summarize_study(cells, list_unused_options(asked) if asked.question else ()),
+            summarize_study(
+                cells, list_unused_options(asked) if asked.question else (), asked.measures or ()
+            ),
             describe_experiment(asked),
             models,
             Table(folder).describe_releases(),
-            list_unshown_by_rows(cells),
         )
         return path
     except OSError as error:

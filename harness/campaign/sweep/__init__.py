@@ -1,5 +1,6 @@
 """Parameter sweeps over configurations × nemeses × seeds, which show the settings that lose data.
 
 `matrix` defines the rows, columns and predictions. `table` stores one row per run in Parquet, `cells`
-aggregates the runs of each cell, and `folder` runs or resumes a sweep. `matrices/` holds the bundled sweeps.
+aggregates the runs of each cell, and `folder` runs or resumes a sweep. `figures` summarizes the loss and the
+costs, and `trade_off` and `study` put the results into words. `matrices/` and `studies/` hold the bundled files.
 """

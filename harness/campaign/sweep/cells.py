@@ -13,12 +13,14 @@ import msgspec
 from ...api import anomalies, registry
 from ...api.formatting import format_count
 from ...api.hazards import UnshownHazard, merge_unshown
+from ...api.impact import Impact
 from ...api.results import Verdict
 from ...run.checking.overload import describe_unproven
 from ..coverage import describe_unreached_system_states, required_situations
 from ..expect import parse_expected_anomalies
 from ..runs import Finding, describe_unrecovered_run
 from ..tally import Tally
+from .figures import Figure, summarize_impacts
 from .matrix import Matrix, Row, cell_expectation
 
 NO_FAULTS = "none"
@@ -41,6 +43,13 @@ class Example(msgspec.Struct, frozen=True):
     seed: int
     operations: int
     dir: str | None
+
+
+class Sample(msgspec.Struct, frozen=True):
+    """The run that stands for its cell in a picture: the one with the largest loss, and then outage."""
+
+    seed: int
+    impact: Impact
 
 
 class Cell(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,6 +81,9 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """For a cell without anomalies, the description of a run in which the system did not recover."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that no run of the cell showed."""
+    figures: dict[str, Figure] = {}
+    """The loss, outages, latencies and the workload's own measures. Empty for runs of 0.11 and earlier."""
+    worst: Sample | None = None
 
     @property
     def is_conclusive(self) -> bool:
@@ -98,11 +110,22 @@ def summarize_cells(matrix: Matrix, lines: Iterable[Mapping[str, Any]]) -> list[
 
 def list_unshown_by_rows(cells: Sequence[Cell]) -> list[UnshownHazard]:
     """Return the anomalies that some configuration permits, but showed under none of the nemeses."""
+    return [each for hazards in group_unshown(cells).values() for each in hazards]
+
+
+def group_unshown(cells: Sequence[Cell]) -> dict[tuple[str, ...], list[UnshownHazard]]:
+    """Group the unshown anomalies by the rows that permit them. The key is empty if all rows do."""
     found: dict[str, set[str]] = {}
     for cell in cells:
         found.setdefault(cell.row, set()).update(cell.found)
-    hazards = (each for cell in cells for each in merge_unshown(cell.not_shown or (), found[cell.row]))
-    return list(dict.fromkeys(hazards))
+    rows: dict[UnshownHazard, dict[str, None]] = {}
+    for cell in cells:
+        for hazard in merge_unshown(cell.not_shown or (), found[cell.row]):
+            rows.setdefault(hazard, {})[cell.row] = None
+    groups: dict[tuple[str, ...], list[UnshownHazard]] = {}
+    for hazard, names in rows.items():
+        groups.setdefault(() if len(names) == len(found) else tuple(names), []).append(hazard)
+    return groups
 
 
 def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[str, Any]]) -> Cell:
@@ -130,6 +153,9 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     hazards = msgspec.convert(
         [each for run in runs for each in run.get("not_shown", ())], list[UnshownHazard]
     )
+    samples = [
+        Sample(run["seed"], msgspec.convert(run["impact"], Impact)) for run in runs if run.get("impact")
+    ]
     return Cell(
         row=row.name,
         nemesis=nemesis,
@@ -147,6 +173,8 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         prediction=prediction,
         disagreements=tuple(wrong),
         not_shown=merge_unshown(hazards, found) or msgspec.UNSET,
+        figures=summarize_impacts(each.impact for each in samples),
+        worst=max(samples, key=_measure_damage, default=None),
         unrecovered=next(
             (
                 describe_unrecovered_run(run["dir"], run["reason"])
@@ -156,6 +184,12 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
             None,
         ),
     )
+
+
+def _measure_damage(sample: Sample) -> tuple[int, float]:
+    impact = sample.impact
+    outage_s = sum(each.total_s for each in (impact.writes, impact.reads) if each)
+    return impact.loss.writes if impact.loss else 0, outage_s
 
 
 def _describe_unreached(matrix: Matrix, nemesis: str, tally: Tally) -> str | None:

@@ -27,6 +27,7 @@ from ..expect import parse_expected_anomalies
 
 FORMAT_VERSION = 1
 SHIPPED = "chaos_harness.harness.campaign.sweep.matrices"
+STUDIES = Path(__file__).with_name("studies")
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,6 +65,8 @@ class Matrix(Test, frozen=True, kw_only=True):
     seeds: AtLeastOne = 10
     corollaries: dict[str, tuple[str, ...]] = msgspec.field(default_factory=dict)
     """For each anomaly, the other anomalies that are allowed to accompany it if it was predicted."""
+    measures: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The columns of the table of costs that the answer compares, if not all."""
 
 
 class RunCoordinates(msgspec.Struct, frozen=True, order=True):
@@ -146,15 +149,22 @@ def list_bundled_sweep_definitions() -> list[str]:
     return sorted(f.name.removesuffix(".toml") for f in files if f.name.endswith(".toml"))
 
 
+def list_studies() -> list[str]:
+    """Return the names of the bundled studies, which are small matrices that answer one question each."""
+    return sorted(path.stem for path in STUDIES.glob("*.toml"))
+
+
 def load_matrix(name: str) -> Matrix:
     """Load a sweep definition (matrix): either one that comes with chaos, by name, or a TOML file, by
     path.
     """
     path = Path(name)
-    if path.suffix.lower() == ".toml" or path.exists():
+    if path.suffix.lower() == ".toml" or (path.exists() and not (path.is_dir() and name in list_studies())):
         return _build_with_location(read_toml(path), str(path), path.parent)
+    if name in list_studies():
+        return _build_with_location(read_toml(STUDIES / f"{name}.toml"), name)
     if name not in list_bundled_sweep_definitions():
-        raise make_unknown_name_error("matrix", name, list_bundled_sweep_definitions())
+        raise make_unknown_name_error("matrix", name, [*list_bundled_sweep_definitions(), *list_studies()])
     return parse_matrix_toml((resources.files(SHIPPED) / f"{name}.toml").read_text(), name)
 
 

@@ -7,25 +7,51 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ...api import anomalies
-from .cells import Cell, list_unshown_by_rows
+from .cells import Cell, group_unshown
+from .trade_off import (
+    describe_figures,
+    describe_trade_offs,
+    get_meaning,
+    join_words,
+    pick_pairs,
+    quote_rows,
+    sort_anomalies,
+)
 
 CONFIDENCE = 0.95
 
 
-def summarize_study(cells: Iterable[Cell], unused: Iterable[str] = ()) -> list[str]:
+def summarize_study(
+    cells: Iterable[Cell], unused: Iterable[str] = (), measures: Sequence[str] = ()
+) -> list[str]:
     """Return one paragraph per configuration, followed by an overall conclusion. `unused` has the unsafe
-    options of the workload that no configuration switched on.
+    options of the workload that no configuration switched on, and `measures` limits the figures that the
+    conclusion compares.
     """
     by_row: dict[str, list[Cell]] = {}
     for cell in cells:
         by_row.setdefault(cell.row, []).append(cell)
     return [
         *(f"{row} {_describe_configuration_results(in_row)}" for row, in_row in by_row.items()),
-        _format_study_conclusion(by_row, list(unused)),
+        _conclude(by_row, list(unused), measures),
     ]
 
 
-def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str]) -> str:
+def _conclude(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str], measures: Sequence[str]) -> str:
+    cells = [cell for in_row in by_row.values() for cell in in_row]
+    if pairs := pick_pairs(cells, measures):
+        sentences = describe_trade_offs(pairs, measures, name_nemesis=len(cells) > len(by_row))
+        if len({(cell.row, cell.nemesis) for pair in pairs for cell in pair}) < len(cells):
+            sentences.append(f"overall, {_describe_findings(by_row)}")
+    else:
+        sentences = ["; ".join([_describe_findings(by_row), *describe_figures(cells, measures)])]
+    if caveats := ", and ".join(_list_caveats(cells, unused)):
+        sentences[-1] += f"; however, {caveats}"
+    first, *others = sentences
+    return " ".join([f"In short: {first}.", *(f"{each[0].upper()}{each[1:]}." for each in others)])
+
+
+def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
     losing: dict[str, tuple[str, ...]] = {}
     for row, cells in by_row.items():
         if under := tuple(
@@ -36,61 +62,45 @@ def _format_study_conclusion(by_row: Mapping[str, Sequence[Cell]], unused: Seque
     # lost write.
     wrong: dict[tuple[tuple[str, ...], str], list[str]] = {}
     for row, cells in by_row.items():
-        if row not in losing and (names := _sort_anomalies({name for c in cells for name in c.found})):
-            nemeses = _join_with_and([c.nemesis for c in cells if names[0] in c.found])
+        if row not in losing and (names := sort_anomalies({name for c in cells for name in c.found})):
+            nemeses = join_words([c.nemesis for c in cells if names[0] in c.found])
             wrong.setdefault((names, nemeses), []).append(row)
     silent = [row for row, cells in by_row.items() if not any(c.found for c in cells)]
     proven = [row for row in silent if all(cell.is_conclusive for cell in by_row[row])]
     parts = [f"data is lost {'; '.join(_describe_lossy_configs(losing))}"] if losing else []
     parts += [
-        f"under {nemeses} with {_join_quoted_configuration_names(rows)}, {_describe_anomalies(*names)}"
+        f"under {nemeses} with {quote_rows(rows)}, {_describe_anomalies(*names)}"
         for (names, nemeses), rows in wrong.items()
     ]
-    parts += [f"nothing was found with {_join_quoted_configuration_names(proven)}"] if proven else []
+    parts += [f"nothing was found with {quote_rows(proven)}"] if proven else []
     unknown = [row for row in silent if row not in proven]
-    parts += (
-        [f"the results are inconclusive for {_join_quoted_configuration_names(unknown)}"] if unknown else []
-    )
-    hazards = list_unshown_by_rows([cell for cells in by_row.values() for cell in cells])
-    settings = list(dict.fromkeys(each.settings[0] for each in hazards))
-    caveats = []
-    if hazards:
+    parts += [f"the results are inconclusive for {quote_rows(unknown)}"] if unknown else []
+    return "; ".join(parts)
+
+
+def _list_caveats(cells: Sequence[Cell], unused: Sequence[str]) -> Iterator[str]:
+    if unused and not any(cell.found for cell in cells):
+        yield f"no run tested {' or '.join(unused)}"
+    for rows, hazards in group_unshown(cells).items():
+        settings = list(dict.fromkeys(each.settings[0] for each in hazards))
         permitted = " or ".join(dict.fromkeys(each.anomalies[0] for each in hazards))
         verb = "permits" if len(settings) == 1 else "permit"
-        caveats.append(f"{_join_with_and(settings)} {verb} {permitted}, which these runs did not show")
-    if unused and len(silent) == len(by_row):
-        caveats.insert(0, f"no run tested {' or '.join(unused)}")
-    parts += [f"however, {', and '.join(caveats)}"] if caveats else []
-    return f"In short: {'; '.join(parts)}."
-
-
-def _sort_anomalies(found: set[str]) -> tuple[str, ...]:
-    """Sort by severity, but put a special case before the anomaly that includes it, because it is plainer."""
-    general = {anomalies.SUBSUMED_BY.get(name) for name in found}
-    return tuple(sorted(found, key=lambda name: (name in general, anomalies.severity_sort_key(name))))
+        runs = f"the runs of {quote_rows(rows)}" if rows else "these runs"
+        yield f"{join_words(settings)} {verb} {permitted}, which {runs} did not show"
 
 
 def _describe_anomalies(name: str, *others: str) -> str:
-    meaning = anomalies.get_anomaly_definition(name).meaning.partition(";")[0]
-    also = f"; also {_join_with_and(others)}" if others else ""
-    return f"{meaning or 'a guarantee is violated'} ({name}{also})"
+    also = f"; also {join_words(others)}" if others else ""
+    return f"{get_meaning(name)} ({name}{also})"
 
 
 def _describe_lossy_configs(losing: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
     """Describe the configurations that lose data, grouped by the nemeses that cause the loss."""
     for under in dict.fromkeys(losing.values()):
         yield (
-            f"under {_join_with_and(under)} with "
-            f"{_join_quoted_configuration_names([row for row, its in losing.items() if its == under])}"
+            f"under {join_words(under)} with "
+            f"{quote_rows([row for row, its in losing.items() if its == under])}"
         )
-
-
-def _join_quoted_configuration_names(rows: Sequence[str]) -> str:
-    return _join_with_and([f"'{row}'" for row in rows])
-
-
-def _join_with_and(words: Sequence[str]) -> str:
-    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
 
 
 def anomaly_rate_bound(runs: int) -> float:

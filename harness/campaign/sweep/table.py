@@ -17,6 +17,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.formatting import format_count
+from ...api.impact import Impact
 from ...api.versions import parse_series
 from ...files.atomic_write import write_atomically
 from ...run.planning.plan import get_chaos_version
@@ -52,6 +53,10 @@ COLUMNS = (
 """The columns that every row has, and that are exported. Later releases have added optional ones."""
 COUNTS = ("affected", "situations")
 """The columns that map names to counts."""
+SECONDS = ("lost_s", "write_outage_s", "longest_write_outage_s", "read_outage_s", "longest_read_outage_s")
+VALUES = ("latency_ms", "measures")
+IMPACT_COLUMNS = ("writes_lost", *SECONDS, *VALUES)
+"""The exported parts of a row's `impact`. They are null if the run did not measure them."""
 
 
 class Table:
@@ -135,6 +140,7 @@ class Table:
         for number, line in enumerate(data[: self._stored_bytes].splitlines(), start=1):
             try:
                 row = msgspec.json.decode(line, type=dict[str, Any])
+                msgspec.convert(row.get("impact"), Impact | None)
             except (msgspec.MsgspecError, UnicodeDecodeError):
                 row = {}
             if not row.keys() >= set(COLUMNS):
@@ -170,9 +176,12 @@ class Table:
         parts = sorted(self._folder.glob(PARTS))
         if self._exported is None or self._changed:
             end = 0
+            has_impact = any("impact" in row for row in self._rows)
             for part in parts:
                 start, end = end, end + parquet.read_metadata(part).num_rows
-                if self._changed.intersection(range(start, end)):
+                # Readers take the columns from one file, so an earlier release's files need the new ones.
+                is_outdated = has_impact and IMPACT_COLUMNS[0] not in parquet.read_schema(part).names
+                if is_outdated or self._changed.intersection(range(start, end)):
                     _write_part(part, self._rows[start:end])
             self._exported = end
             self._changed.clear()
@@ -186,10 +195,26 @@ def _write_part(path: Path, rows: list[dict[str, Any]]) -> None:
     import pyarrow
     from pyarrow import parquet
 
-    rows = [row | {name: dict(row[name]) for name in COUNTS} for row in rows]
+    rows = [row | {name: dict(row[name]) for name in COUNTS} | _flatten_impact(row) for row in rows]
     whole = pyarrow.BufferOutputStream()
     parquet.write_table(pyarrow.Table.from_pylist(rows, schema=_build_arrow_schema(pyarrow)), whole)
     write_atomically(path, whole.getvalue().to_pybytes())
+
+
+def _flatten_impact(row: dict[str, Any]) -> dict[str, Any]:
+    if not row.get("impact"):
+        return {name: dict(row[name]) for name in VALUES if row.get(name)}
+    impact = msgspec.convert(row["impact"], Impact)
+    columns: dict[str, Any] = {
+        "latency_ms": {each.operation: each.median_ms for each in impact.latencies},
+        "measures": {each.name: each.value for each in impact.measures},
+    }
+    if impact.loss:
+        columns |= {"writes_lost": impact.loss.writes, "lost_s": impact.loss.longest_s}
+    for kind, outage in (("write", impact.writes), ("read", impact.reads)):
+        if outage:
+            columns |= {f"{kind}_outage_s": outage.total_s, f"longest_{kind}_outage_s": outage.longest_s}
+    return columns
 
 
 def _build_arrow_schema(arrow: Any) -> Any:
@@ -197,10 +222,12 @@ def _build_arrow_schema(arrow: Any) -> Any:
         "unrecovered": arrow.bool_(),
         "anomalies": arrow.list_(arrow.string()),
         **dict.fromkeys(COUNTS, arrow.map_(arrow.string(), arrow.int64())),
-        **dict.fromkeys(("seed", "acknowledged", "operations"), arrow.int64()),
+        **dict.fromkeys(("seed", "acknowledged", "operations", "writes_lost"), arrow.int64()),
+        **dict.fromkeys(VALUES, arrow.map_(arrow.string(), arrow.float64())),
+        **dict.fromkeys(SECONDS, arrow.float64()),
         **dict.fromkeys(("available", "p50_ms", "p99_ms", "sim_seconds", "wall_seconds"), arrow.float64()),
     }
-    return arrow.schema([(name, kinds.get(name, arrow.string())) for name in COLUMNS])
+    return arrow.schema([(name, kinds.get(name, arrow.string())) for name in (*COLUMNS, *IMPACT_COLUMNS)])
 
 
 def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, Any]:
@@ -229,5 +256,6 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "unrecovered": run.unrecovered,
         **({"not_shown": msgspec.to_builtins(run.not_shown)} if run.not_shown else {}),
         "unproven": list(run.unproven or ()),
+        "impact": msgspec.to_builtins(run.impact or None),
         "chaos_version": get_chaos_version(),
     }

@@ -1,0 +1,115 @@
+"""The loss, the outages and the latency of several runs, each as a median with its range over the seeds."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from enum import Enum, auto
+from math import isclose
+from statistics import median
+from typing import Literal
+
+import msgspec
+
+from ...api.impact import Impact
+
+LOST = "writes lost"
+WRITE_OUTAGE = "write outage"
+READ_OUTAGE = "read outage"
+MIN_DIFFERENCE = 0.1
+"""The share by which two figures must differ. The range of a few seeds can be narrow by chance."""
+
+Kind = Literal["loss", "outage", "latency", "workload"]
+
+
+class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One measure over the runs that could measure it."""
+
+    kind: Kind
+    unit: str
+    runs: int
+    median: float
+    low: float
+    high: float
+    partial: bool = False
+    """For an outage, True if some requests were served during most of it."""
+    unfinished: bool = False
+    """For an outage, True if a run ended first."""
+
+    def format_median(self) -> str:
+        return f"{'at least ' * self.unfinished}{self._format(self.median)} {self.unit}".strip()
+
+    def format_range(self, separator: str = "–") -> str:
+        """Return the lowest and the highest value, or an empty string if they look the same."""
+        low, high = self._format(self.low), self._format(self.high)
+        return "" if low == high else f"{low}{separator}{high}"
+
+    def _format(self, value: float) -> str:
+        if abs(value) >= 100:
+            return f"{value:,.0f}"
+        if 0 < abs(value) < 0.1:
+            return f"{value:.1g}"
+        return f"{value:.1f}" if self.unit in ("s", "ms") and value else f"{value:.3g}"
+
+
+class Change(Enum):
+    LOWER = auto()
+    HIGHER = auto()
+    SAME = auto()
+    UNCLEAR = auto()
+    """The figures differ, but by no more than they vary between seeds."""
+    UNMEASURED = auto()
+
+
+def compare_figures(before: Figure | None, after: Figure | None) -> Change:
+    """Return how `after` differs from `before`. A difference counts only if it exceeds both ranges."""
+    if before is None or after is None:
+        return Change.UNMEASURED
+    lower, higher = sorted((before, after), key=lambda each: each.median)
+    if isclose(lower.median, higher.median, rel_tol=MIN_DIFFERENCE):
+        return Change.SAME if isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE) else Change.UNCLEAR
+    spread = max(each.high - each.low for each in (before, after))
+    # An outage that had not ended cannot be called the shorter one.
+    if higher.median - lower.median <= spread or lower.high >= higher.low or lower.unfinished:
+        return Change.UNCLEAR
+    return Change.HIGHER if higher is after else Change.LOWER
+
+
+def summarize_impacts(impacts: Iterable[Impact]) -> dict[str, Figure]:
+    """Return the figures of some runs by name, without those that no run measured."""
+    by_name: dict[str, list[Figure]] = {}
+    for impact in impacts:
+        for name, figure in _list_figures(impact):
+            by_name.setdefault(name, []).append(figure)
+    return {name: _merge(figures) for name, figures in by_name.items()}
+
+
+def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
+    def single(kind: Kind, unit: str, value: float, **flags: bool) -> Figure:
+        return Figure(kind, unit, 1, value, value, value, **flags)
+
+    if impact.loss is not None:
+        yield LOST, single("loss", "", impact.loss.writes)
+    for name, outage in ((WRITE_OUTAGE, impact.writes), (READ_OUTAGE, impact.reads)):
+        if outage is None:
+            continue
+        partial = sum(each.seconds for each in outage.periods if each.partial) > outage.total_s / 2
+        unfinished = any(each.unfinished for each in outage.periods)
+        yield name, single("outage", "s", outage.total_s, partial=partial, unfinished=unfinished)
+    for latency in impact.latencies:
+        yield f"{latency.operation} latency", single("latency", "ms", latency.median_ms)
+    for measure in impact.measures:
+        if measure.value is not None:
+            yield measure.name, single("workload", measure.unit, measure.value)
+
+
+def _merge(figures: list[Figure]) -> Figure:
+    values = [each.median for each in figures]
+    return msgspec.structs.replace(
+        figures[0],
+        runs=len(values),
+        median=round(median(values), 4),
+        low=min(values),
+        high=max(values),
+        partial=any(values) and all(each.partial for each in figures if each.median),
+        unfinished=any(each.unfinished for each in figures),
+    )

@@ -1,0 +1,173 @@
+"""Puts into words what one configuration gains over another, and what that costs.
+
+Every clause comes from the cells. A matrix contributes only the names and the order of its rows, and
+optionally the names of the figures to compare. The sentences lack their capital letter and their period.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from ...api import anomalies
+from ...api.formatting import format_count
+from .cells import Cell
+from .figures import LOST, Change, Figure, compare_figures
+
+MAX_PAIRS = 2
+
+
+class Pair(NamedTuple):
+    """Two configurations under the same nemesis."""
+
+    base: Cell
+    other: Cell
+
+    @property
+    def is_safer(self) -> bool:
+        return bool(self.base.found) and not self.other.found and self.other.is_conclusive
+
+    def select(self, change: Change, measures: Sequence[str]) -> list[str]:
+        """Return the names of the figures that changed in this way."""
+        return [
+            name
+            for name in _list_names(self, measures)
+            if compare_figures(self.base.figures.get(name), self.other.figures.get(name)) is change
+        ]
+
+
+def pick_pairs(cells: Sequence[Cell], measures: Sequence[str] = ()) -> list[Pair]:
+    """Return the comparisons that tell most. Under each nemesis, the base is the first row with an anomaly,
+    or else the first row. The rows that avoid the anomaly come first, beginning with the cheapest.
+    """
+    columns: dict[str, list[Cell]] = {}
+    for cell in cells:
+        if cell.figures:
+            columns.setdefault(cell.nemesis, []).append(cell)
+    pairs = []
+    for column in columns.values():
+        base = next((cell for cell in column if cell.found), column[0])
+        pairs += [Pair(base, cell) for cell in column if cell is not base]
+
+    def rank(pair: Pair) -> tuple[bool, int]:
+        higher, lower = (len(pair.select(change, measures)) for change in (Change.HIGHER, Change.LOWER))
+        return not pair.is_safer, higher if pair.is_safer else -higher - lower
+
+    return sorted(pairs, key=rank)[:MAX_PAIRS]
+
+
+def describe_trade_offs(pairs: Sequence[Pair], measures: Sequence[str], *, name_nemesis: bool) -> list[str]:
+    """Return a sentence for each pair, and one on the figures that did not differ."""
+    sentences = []
+    for position, pair in enumerate(pairs):
+        base = pair.base
+        is_new = position == 0 or base is not pairs[0].base
+        if is_new and (base.found or pair.other.found or not base.is_conclusive):
+            opening = f"'{base.row}' {_describe_outcome(base)}; "
+        else:
+            opening = f"compared with '{base.row}', "
+        under = f"under {base.nemesis}, " if name_nemesis and is_new else ""
+        sentences.append(f"{under}{opening}'{pair.other.row}' {_describe_changes(pair, measures)}")
+    if rest := "; ".join(_describe_rest(pairs, measures)):
+        sentences.append(rest)
+    return sentences
+
+
+def describe_figures(cells: Sequence[Cell], measures: Sequence[str]) -> Iterator[str]:
+    """Yield a clause for each cell that has no other to be compared with. Unless `measures` names others, it
+    gives the loss, the outages and the workload's own figures that are not zero.
+    """
+    for cell in cells:
+        names = measures or [
+            name for name, each in cell.figures.items() if each.high and each.kind != "latency"
+        ]
+        if values := [f"{_spread(cell.figures[n])} for the {n}" for n in names if n in cell.figures]:
+            where = f" of '{cell.row}' under {cell.nemesis}" if len(cells) > 1 else ""
+            yield f"the runs{where} measured {join_words(values)}"
+
+
+def _list_names(cells: Sequence[Cell], measures: Sequence[str]) -> list[str]:
+    """Return the figures to compare. The loss is not among them, because it is part of the outcome."""
+    names = measures or dict.fromkeys(name for cell in cells for name in cell.figures)
+    return [name for name in names if name != LOST]
+
+
+def _describe_outcome(cell: Cell) -> str:
+    if not cell.found:
+        return "showed no anomaly" if cell.is_conclusive else "was inconclusive"
+    name = sort_anomalies(cell.found)[0]
+    runs = f"{cell.found[name]} of {format_count(cell.runs, 'run')}"
+    lost = cell.figures.get(LOST)
+    if lost and lost.high and anomalies.get_anomaly_definition(name).loss:
+        return f"lost {_spread(lost)} acknowledged write{'s' * (lost.high != 1)} per run ({name} in {runs})"
+    return f"showed {name} in {runs} ({get_meaning(name)})"
+
+
+def _describe_changes(pair: Pair, measures: Sequence[str]) -> str:
+    before, after = pair.base.figures, pair.other.figures
+
+    def describe(verb: str, change: Change) -> list[str]:
+        steps = [
+            f"the {name} from {_median(before[name])} to {_median(after[name])}"
+            for name in pair.select(change, measures)
+        ]
+        return [f"{verb} {join_words(steps)}"] if steps else []
+
+    gains, costs = describe("lowered", Change.LOWER), describe("raised", Change.HIGHER)
+    if pair.is_safer:
+        gains.insert(0, _describe_outcome(pair.other))
+    elif pair.other.found or not pair.other.is_conclusive:
+        costs.insert(0, _describe_outcome(pair.other))
+    text = ", but ".join(" and ".join(side) for side in (gains, costs) if side) or "made no clear difference"
+    if unclear := [
+        f"the {name} ({_spread(after[name])} against {_spread(before[name])})"
+        for name in pair.select(Change.UNCLEAR, measures)
+    ]:
+        return f"{text}, while {join_words(unclear)} varied too much to be ranked"
+    if pair.is_safer and not costs and pair.select(Change.SAME, measures):
+        return f"{text}, at no cost that these runs measured"
+    return text
+
+
+def _describe_rest(pairs: Sequence[Pair], measures: Sequence[str]) -> Iterator[str]:
+    cells = [cell for pair in pairs for cell in pair]
+    names = _list_names(cells, measures)
+    same = [name for name in names if all(name in pair.select(Change.SAME, measures) for pair in pairs)]
+    if same:
+        has_one_base = pairs[0].base is pairs[-1].base
+        values = [f"the {name}" + f" ({_median(cells[0].figures[name])})" * has_one_base for name in same]
+        yield f"{join_words(values)} stayed about the same"
+    if missing := [f"the {name}" for name in names if any(name not in cell.figures for cell in cells)]:
+        yield f"{join_words(missing)} could not be compared"
+    if all(cell.is_conclusive and not cell.found for cell in cells):
+        yield "none of these runs showed an anomaly"
+    if any(cell.runs == 1 for cell in cells):
+        yield "one seed gives no range, so any difference may be chance"
+
+
+def _median(figure: Figure) -> str:
+    return figure.format_median() + " (partial)" * figure.partial
+
+
+def _spread(figure: Figure) -> str:
+    if span := figure.format_range(" to "):
+        return f"{span} {figure.unit}".strip() + " or more" * figure.unfinished
+    return figure.format_median()
+
+
+def sort_anomalies(found: Collection[str]) -> tuple[str, ...]:
+    """Sort by severity, but put a special case before the anomaly that includes it, because it is plainer."""
+    general = {anomalies.SUBSUMED_BY.get(name) for name in found}
+    return tuple(sorted(found, key=lambda name: (name in general, anomalies.severity_sort_key(name))))
+
+
+def get_meaning(anomaly: str) -> str:
+    return anomalies.get_anomaly_definition(anomaly).meaning.partition(";")[0] or "a guarantee is violated"
+
+
+def quote_rows(rows: Sequence[str]) -> str:
+    return join_words([f"'{row}'" for row in rows])
+
+
+def join_words(words: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
