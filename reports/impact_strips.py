@@ -1,4 +1,4 @@
-"""The picture that begins a sweep's page: the faults, outages and lost writes of each cell on one time axis."""
+"""The picture that begins a sweep's page: each cell's faults, outages and lost writes on one time axis."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def _draw_lanes(impact: Impact, axis_s: float) -> Iterator[Lane]:
         if outage is None:
             yield Lane("unmeasured", label, "not measured", [])
         else:
-            total = f"{outage.total_s:.1f} s" if outage.total_s else "none"
+            total = f"{'≥ ' * outage.is_lower_bound}{outage.total_s:.1f} s"
             yield Lane("outage", label, total, draw((each, label) for each in outage.periods))
     if impact.loss is None:
         yield Lane("unmeasured", "writes lost", "not measured", [])

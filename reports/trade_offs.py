@@ -9,6 +9,7 @@ from ..harness.api.impact import Impact
 from ..harness.campaign.sweep.cells import Cell
 from ..harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, Figure, summarize_impacts
 from .advice import replace_control_characters
+from .impact import NOT_MEASURED, describe_time_scale
 
 MAX_COLUMNS = 5
 IMPACT_FIELDS = {LOST: "loss", WRITE_OUTAGE: "writes", READ_OUTAGE: "reads"}
@@ -64,8 +65,8 @@ def build_tables(entries: Sequence[Entry], heading: str = "configuration") -> li
 def _format_figure(entry: Entry, name: str) -> str:
     figure = entry.figures.get(name)
     if figure is None:
-        return "not measured"
-    text = "none" if name in IMPACT_FIELDS and not figure.high else figure.format_median()
+        return NOT_MEASURED
+    text = "none" if name in IMPACT_FIELDS and not (figure.high or figure.at_least) else figure.format_median()
     if span := figure.format_range():
         text += f" ({span})"
     if figure.partial:
@@ -81,19 +82,15 @@ def list_notes(entries: Sequence[Entry]) -> Iterator[str]:
     per_run = "Figures are per run: the median (and the range) over the seeds. "
     yield per_run * any(each.runs > 1 for each in entries) + "A latency is the median outside faults."
     if any(figure.partial for each in entries for figure in each.figures.values()):
-        yield "In a partial outage, some requests were served, for example those for other partitions."
+        yield "In a partial outage, some requests were served."
     yield from dict.fromkeys(
         f"Not measured: {name}, because {each.impact.unmeasured[field]}."
         for name, field in IMPACT_FIELDS.items()
         for each in entries
         if each.impact and name not in each.figures and field in each.impact.unmeasured
     )
-    timeouts = dict.fromkeys(f"{name}={ms}" for each in impacts for name, ms in each.timeouts.items())
-    notes = [f"These timeouts are shortened: {', '.join(timeouts)}."] if timeouts else []
-    if any(each.simulated for each in impacts):
-        notes.insert(0, "Simulated times compare settings, and do not predict a real cluster's.")
-    if notes:
-        yield " ".join(notes)
+    if note := describe_time_scale(impacts):
+        yield note
 
 
 def format_table(table: Table) -> str:

@@ -32,11 +32,11 @@ class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
     high: float
     partial: bool = False
     """For an outage, True if some requests were served during most of it."""
-    unfinished: bool = False
-    """For an outage, True if a run ended first."""
+    at_least: bool = False
+    """For an outage, True if it may have been longer than a run could measure."""
 
     def format_median(self) -> str:
-        return f"{'at least ' * self.unfinished}{self._format(self.median)} {self.unit}".strip()
+        return f"{'at least ' * self.at_least}{self._format(self.median)} {self.unit}".strip()
 
     def format_range(self, separator: str = "–") -> str:
         """Return the lowest and the highest value, or an empty string if they look the same."""
@@ -66,10 +66,11 @@ def compare_figures(before: Figure | None, after: Figure | None) -> Change:
         return Change.UNMEASURED
     lower, higher = sorted((before, after), key=lambda each: each.median)
     if isclose(lower.median, higher.median, rel_tol=MIN_DIFFERENCE):
-        return Change.SAME if isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE) else Change.UNCLEAR
+        is_same = isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE)
+        return Change.SAME if is_same and not (lower.at_least or higher.at_least) else Change.UNCLEAR
     spread = max(each.high - each.low for each in (before, after))
-    # An outage that had not ended cannot be called the shorter one.
-    if higher.median - lower.median <= spread or lower.high >= higher.low or lower.unfinished:
+    # An outage that may have been longer cannot be called the shorter one.
+    if higher.median - lower.median <= spread or lower.high >= higher.low or lower.at_least:
         return Change.UNCLEAR
     return Change.HIGHER if higher is after else Change.LOWER
 
@@ -92,9 +93,8 @@ def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
     for name, outage in ((WRITE_OUTAGE, impact.writes), (READ_OUTAGE, impact.reads)):
         if outage is None:
             continue
-        partial = sum(each.seconds for each in outage.periods if each.partial) > outage.total_s / 2
-        unfinished = any(each.unfinished for each in outage.periods)
-        yield name, single("outage", "s", outage.total_s, partial=partial, unfinished=unfinished)
+        partial = outage.partial_s > outage.total_s / 2
+        yield name, single("outage", "s", outage.total_s, partial=partial, at_least=outage.is_lower_bound)
     for latency in impact.latencies:
         yield f"{latency.operation} latency", single("latency", "ms", latency.median_ms)
     for measure in impact.measures:
@@ -111,5 +111,5 @@ def _merge(figures: list[Figure]) -> Figure:
         low=min(values),
         high=max(values),
         partial=any(values) and all(each.partial for each in figures if each.median),
-        unfinished=any(each.unfinished for each in figures),
+        at_least=any(each.at_least for each in figures),
     )

@@ -123,7 +123,7 @@ def _describe_changes(pair: Pair, measures: Sequence[str]) -> str:
         f"the {name} ({_spread(after[name])} against {_spread(before[name])})"
         for name in pair.select(Change.UNCLEAR, measures)
     ]:
-        return f"{text}, while {join_words(unclear)} varied too much to be ranked"
+        return f"{text}, while {join_words(unclear)} did not differ clearly"
     if pair.is_safer and not costs and pair.select(Change.SAME, measures):
         return f"{text}, at no cost that these runs measured"
     return text
@@ -151,7 +151,7 @@ def _median(figure: Figure) -> str:
 
 def _spread(figure: Figure) -> str:
     if span := figure.format_range(" to "):
-        return f"{span} {figure.unit}".strip() + " or more" * figure.unfinished
+        return f"{span} {figure.unit}".strip() + " or more" * figure.at_least
     return figure.format_median()
 
 
