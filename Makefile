@@ -9,7 +9,7 @@ PROFILE ?= large
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
-	check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs screenshots site release clean
+	check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -204,6 +204,11 @@ check-sanitizers: $(VENV)/installed
 # Regenerate the reference pages from the code.
 docs: $(VENV)/installed
 	$(BIN)/python docs/reference/generate.py
+
+# Measure the bundled studies again for docs/reference/studies.md (about five CPU minutes). STUDIES=acks selects some.
+studies: $(VENV)/installed
+	$(BIN)/python docs/reference/studies.py $(STUDIES)
+	$(MAKE) --no-print-directory docs
 
 # Regenerate the screenshots of the manual. Requires Chromium and ChromeDriver.
 screenshots: $(VENV)/installed

@@ -70,6 +70,7 @@ nav:
       - Audit Kafka: guides/audit.md
       - Audit Cassandra: guides/audit-cassandra.md
       - Compare settings: guides/sweeps.md
+      - Standard trade-offs: reference/studies.md
       - Which settings lose data: reference/hazards.md
   - Automate:
       - CI: guides/ci.md

@@ -66,7 +66,9 @@ def _format_figure(entry: Entry, name: str) -> str:
     figure = entry.figures.get(name)
     if figure is None:
         return NOT_MEASURED
-    text = "none" if name in IMPACT_FIELDS and not (figure.high or figure.at_least) else figure.format_median()
+    text = (
+        "none" if name in IMPACT_FIELDS and not (figure.high or figure.at_least) else figure.format_median()
+    )
     if span := figure.format_range():
         text += f" ({span})"
     if figure.partial:

@@ -50,6 +50,7 @@ def render_pages() -> dict[str, str]:
         "nemeses.md": _render_nemeses(),
         "anomalies.md": _render_anomalies(),
         "driver-protocol.md": runpy.run_path(str(HERE / "driver_protocol.py"))["render"](),
+        "studies.md": runpy.run_path(str(HERE / "studies.py"))["render"](),
     }
     pages = {name: f"{NOTE}\n{text.rstrip()}\n" for name, text in pages.items()}
     blocks = {"bugs-found.md": _render_bug_tables(), "features.md": {"series": _render_series_options()}}

@@ -84,6 +84,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     figures: dict[str, Figure] = {}
     """The loss, outages, latencies and the workload's own measures. Empty for runs of 0.11 and earlier."""
     worst: Sample | None = None
+    untested: str | None = None
+    """For a cell without anomalies, the remark of a run if none of them tested a failover."""
 
     @property
     def is_conclusive(self) -> bool:
@@ -156,6 +158,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     samples = [
         Sample(run["seed"], msgspec.convert(run["impact"], Impact)) for run in runs if run.get("impact")
     ]
+    untested = [run.get("untested") for run in runs]
     return Cell(
         row=row.name,
         nemesis=nemesis,
@@ -175,6 +178,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         not_shown=merge_unshown(hazards, found) or msgspec.UNSET,
         figures=summarize_impacts(each.impact for each in samples),
         worst=max(samples, key=_measure_damage, default=None),
+        untested=untested[0] if runs and all(untested) and not found else None,
         unrecovered=next(
             (
                 describe_unrecovered_run(run["dir"], run["reason"])

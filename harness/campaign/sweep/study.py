@@ -10,6 +10,7 @@ from ...api import anomalies
 from .cells import Cell, group_unshown
 from .trade_off import (
     describe_figures,
+    describe_outcome,
     describe_trade_offs,
     get_meaning,
     join_words,
@@ -43,9 +44,12 @@ def _conclude(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str], measu
         sentences = describe_trade_offs(pairs, measures, name_nemesis=len(cells) > len(by_row))
         if len({(cell.row, cell.nemesis) for pair in pairs for cell in pair}) < len(cells):
             sentences.append(f"overall, {_describe_findings(by_row)}")
+    elif measures and len(cells) == 1:
+        sentences = [*describe_figures(cells, measures), f"'{cells[0].row}' {describe_outcome(cells[0])}"]
     else:
         sentences = ["; ".join([_describe_findings(by_row), *describe_figures(cells, measures)])]
-    if caveats := ", and ".join(_list_caveats(cells, unused)):
+    # A question about particular measures makes no claim about the workload's other options.
+    if caveats := ", and ".join(_list_caveats(cells, () if measures else unused)):
         sentences[-1] += f"; however, {caveats}"
     first, *others = sentences
     return " ".join([f"In short: {first}.", *(f"{each[0].upper()}{each[1:]}." for each in others)])
@@ -81,7 +85,13 @@ def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
 def _list_caveats(cells: Sequence[Cell], unused: Sequence[str]) -> Iterator[str]:
     if unused and not any(cell.found for cell in cells):
         yield f"no run tested {' or '.join(unused)}"
+    for cell in cells:
+        if cell.untested:
+            yield f"with '{cell.row}' under {cell.nemesis}, {cell.untested}"
+    failing = {cell.row for cell in cells if cell.found}
     for rows, hazards in group_unshown(cells).items():
+        if rows and failing.issuperset(rows):
+            continue  # The conclusion does not make these rows look safe.
         settings = list(dict.fromkeys(each.settings[0] for each in hazards))
         permitted = " or ".join(dict.fromkeys(each.anomalies[0] for each in hazards))
         verb = "permits" if len(settings) == 1 else "permit"

@@ -235,6 +235,7 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
     blamed: dict[str, list[str | None]] = {}
     for each in run.anomalies:
         blamed.setdefault(each.name, []).extend(each.settings or [None])
+    failovers = run.tested.failovers if run.tested else None
     return {
         "row": place.row,
         "nemesis": place.nemesis,
@@ -256,6 +257,7 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "unrecovered": run.unrecovered,
         **({"not_shown": msgspec.to_builtins(run.not_shown)} if run.not_shown else {}),
         "unproven": list(run.unproven or ()),
+        **({"untested": failovers.untested} if failovers and failovers.untested else {}),
         "impact": msgspec.to_builtins(run.impact or None),
         "chaos_version": get_chaos_version(),
     }

@@ -25,7 +25,7 @@ class Pair(NamedTuple):
 
     @property
     def is_safer(self) -> bool:
-        return bool(self.base.found) and not self.other.found and self.other.is_conclusive
+        return bool(self.base.found) and _is_clean(self.other)
 
     def select(self, change: Change, measures: Sequence[str]) -> list[str]:
         """Return the names of the figures that changed in this way."""
@@ -37,8 +37,8 @@ class Pair(NamedTuple):
 
 
 def pick_pairs(cells: Sequence[Cell], measures: Sequence[str] = ()) -> list[Pair]:
-    """Return the comparisons that tell most. Under each nemesis, the base is the first row with an anomaly,
-    or else the first row. The rows that avoid the anomaly come first, beginning with the cheapest.
+    """Return the comparisons that tell most. Under each nemesis, the base is the first row. If not all rows
+    can be compared, it is the first one with an anomaly, and the cheapest rows that avoid it are preferred.
     """
     columns: dict[str, list[Cell]] = {}
     for cell in cells:
@@ -46,12 +46,15 @@ def pick_pairs(cells: Sequence[Cell], measures: Sequence[str] = ()) -> list[Pair
             columns.setdefault(cell.nemesis, []).append(cell)
     pairs = []
     for column in columns.values():
-        base = next((cell for cell in column if cell.found), column[0])
+        base = column[0]
+        if len(column) > MAX_PAIRS + 1:
+            base = next((cell for cell in column if cell.found), base)
         pairs += [Pair(base, cell) for cell in column if cell is not base]
 
-    def rank(pair: Pair) -> tuple[bool, int]:
+    def rank(pair: Pair) -> tuple[bool, bool, int]:
         higher, lower = (len(pair.select(change, measures)) for change in (Change.HIGHER, Change.LOWER))
-        return not pair.is_safer, higher if pair.is_safer else -higher - lower
+        is_alike = bool(pair.base.found) == bool(pair.other.found)
+        return is_alike, not pair.is_safer, higher if pair.is_safer else -higher - lower
 
     return sorted(pairs, key=rank)[:MAX_PAIRS]
 
@@ -59,15 +62,17 @@ def pick_pairs(cells: Sequence[Cell], measures: Sequence[str] = ()) -> list[Pair
 def describe_trade_offs(pairs: Sequence[Pair], measures: Sequence[str], *, name_nemesis: bool) -> list[str]:
     """Return a sentence for each pair, and one on the figures that did not differ."""
     sentences = []
+    is_safe = all(_is_clean(cell) for pair in pairs for cell in pair)
     for position, pair in enumerate(pairs):
         base = pair.base
         is_new = position == 0 or base is not pairs[0].base
-        if is_new and (base.found or pair.other.found or not base.is_conclusive):
-            opening = f"'{base.row}' {_describe_outcome(base)}; "
+        if is_new and not is_safe:
+            opening = f"'{base.row}' {describe_outcome(base)}; "
         else:
             opening = f"compared with '{base.row}', "
         under = f"under {base.nemesis}, " if name_nemesis and is_new else ""
-        sentences.append(f"{under}{opening}'{pair.other.row}' {_describe_changes(pair, measures)}")
+        changes = _describe_changes(pair, measures, with_outcome=not is_safe)
+        sentences.append(f"{under}{opening}'{pair.other.row}' {changes}")
     if rest := "; ".join(_describe_rest(pairs, measures)):
         sentences.append(rest)
     return sentences
@@ -86,13 +91,17 @@ def describe_figures(cells: Sequence[Cell], measures: Sequence[str]) -> Iterator
             yield f"the runs{where} measured {join_words(values)}"
 
 
+def _is_clean(cell: Cell) -> bool:
+    return cell.is_conclusive and not cell.found
+
+
 def _list_names(cells: Sequence[Cell], measures: Sequence[str]) -> list[str]:
     """Return the figures to compare. The loss is not among them, because it is part of the outcome."""
     names = measures or dict.fromkeys(name for cell in cells for name in cell.figures)
     return [name for name in names if name != LOST]
 
 
-def _describe_outcome(cell: Cell) -> str:
+def describe_outcome(cell: Cell) -> str:
     if not cell.found:
         return "showed no anomaly" if cell.is_conclusive else "was inconclusive"
     name = sort_anomalies(cell.found)[0]
@@ -103,7 +112,7 @@ def _describe_outcome(cell: Cell) -> str:
     return f"showed {name} in {runs} ({get_meaning(name)})"
 
 
-def _describe_changes(pair: Pair, measures: Sequence[str]) -> str:
+def _describe_changes(pair: Pair, measures: Sequence[str], *, with_outcome: bool) -> str:
     before, after = pair.base.figures, pair.other.figures
 
     def describe(verb: str, change: Change) -> list[str]:
@@ -114,17 +123,16 @@ def _describe_changes(pair: Pair, measures: Sequence[str]) -> str:
         return [f"{verb} {join_words(steps)}"] if steps else []
 
     gains, costs = describe("lowered", Change.LOWER), describe("raised", Change.HIGHER)
-    if pair.is_safer:
-        gains.insert(0, _describe_outcome(pair.other))
-    elif pair.other.found or not pair.other.is_conclusive:
-        costs.insert(0, _describe_outcome(pair.other))
+    if with_outcome:
+        (gains if _is_clean(pair.other) else costs).insert(0, describe_outcome(pair.other))
     text = ", but ".join(" and ".join(side) for side in (gains, costs) if side) or "made no clear difference"
     if unclear := [
         f"the {name} ({_spread(after[name])} against {_spread(before[name])})"
         for name in pair.select(Change.UNCLEAR, measures)
     ]:
-        return f"{text}, while {join_words(unclear)} did not differ clearly"
-    if pair.is_safer and not costs and pair.select(Change.SAME, measures):
+        return f"{text}, and these runs cannot rank {join_words(unclear)}"
+    may_cost = any(pair.select(change, ()) for change in (Change.HIGHER, Change.UNCLEAR, Change.UNMEASURED))
+    if pair.is_safer and not may_cost and pair.select(Change.SAME, ()):
         return f"{text}, at no cost that these runs measured"
     return text
 
@@ -137,16 +145,19 @@ def _describe_rest(pairs: Sequence[Pair], measures: Sequence[str]) -> Iterator[s
         has_one_base = pairs[0].base is pairs[-1].base
         values = [f"the {name}" + f" ({_median(cells[0].figures[name])})" * has_one_base for name in same]
         yield f"{join_words(values)} stayed about the same"
-    if missing := [f"the {name}" for name in names if any(name not in cell.figures for cell in cells)]:
-        yield f"{join_words(missing)} could not be compared"
-    if all(cell.is_conclusive and not cell.found for cell in cells):
+    for name in names:
+        if lacking := list(dict.fromkeys(cell.row for cell in cells if name not in cell.figures)):
+            known = {f"{_spread(c.figures[name])} with '{c.row}'": None for c in cells if name in c.figures}
+            values = f"was {join_words(list(known))}, and " if known else ""
+            yield f"the {name} {values}could not be measured with {quote_rows(lacking)}"
+    if all(map(_is_clean, cells)):
         yield "none of these runs showed an anomaly"
     if any(cell.runs == 1 for cell in cells):
         yield "one seed gives no range, so any difference may be chance"
 
 
 def _median(figure: Figure) -> str:
-    return figure.format_median() + " (partial)" * figure.partial
+    return figure.format_median() + " for some requests" * (figure.partial and figure.median > 0)
 
 
 def _spread(figure: Figure) -> str:
