@@ -64,6 +64,8 @@ def compare_figures(before: Figure | None, after: Figure | None) -> Change:
     """Return how `after` differs from `before`. A difference counts only if it exceeds both ranges."""
     if before is None or after is None:
         return Change.UNMEASURED
+    if (before.runs == 1) != (after.runs == 1):
+        return Change.UNCLEAR  # Only one of them has a range.
     lower, higher = sorted((before, after), key=lambda each: each.median)
     if isclose(lower.median, higher.median, rel_tol=MIN_DIFFERENCE):
         is_same = isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE)

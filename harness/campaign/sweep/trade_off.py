@@ -125,12 +125,22 @@ def _describe_changes(pair: Pair, measures: Sequence[str], *, with_outcome: bool
     gains, costs = describe("lowered", Change.LOWER), describe("raised", Change.HIGHER)
     if with_outcome:
         (gains if _is_clean(pair.other) else costs).insert(0, describe_outcome(pair.other))
-    text = ", but ".join(" and ".join(side) for side in (gains, costs) if side) or "made no clear difference"
-    if unclear := [
-        f"the {name} ({_spread(after[name])} against {_spread(before[name])})"
-        for name in pair.select(Change.UNCLEAR, measures)
-    ]:
-        return f"{text}, and these runs cannot rank {join_words(unclear)}"
+    text = ", but ".join(" and ".join(side) for side in (gains, costs) if side)
+    apart: list[str] = []
+    unranked: list[str] = []
+    for name in pair.select(Change.UNCLEAR, measures):
+        old, new = before[name], after[name]
+        values = f"{_spread(new)} against {_spread(old)}"
+        # What occurred in every run of one row and in none of the other is a fact, however much it varies.
+        if (old.low and not new.high) or (new.low and not old.high):
+            apart.append(f"{values} for the {name}")
+        else:
+            unranked.append(f"the {name} ({values})")
+    if apart:
+        text += f"{', with' if text else 'had'} {join_words(apart)}"
+    text = text or "made no clear difference"
+    if unranked:
+        text += f", and these runs cannot rank {join_words(unranked)}"
     may_cost = any(pair.select(change, ()) for change in (Change.HIGHER, Change.UNCLEAR, Change.UNMEASURED))
     if pair.is_safer and not may_cost and pair.select(Change.SAME, ()):
         return f"{text}, at no cost that these runs measured"

@@ -116,6 +116,11 @@ def test_a_cell_without_any_failover_says_so(tmp_path):
     assert summarize_study(cells)[-1].endswith("however, with 'a' under kill, no failover was tested.")
 
 
+def test_an_outage_that_varies_widely_is_stated_without_a_ranking(sweep):
+    answer = summarize_study(sweep(a=[run(5)] * 2, b=[run(0, 3), run(0, 15)]))[-1]
+    assert "'b' showed no anomaly, with 3.0 to 15.0 s against 0 s for the write outage." in answer
+
+
 def test_one_seed_is_called_chance(sweep):
     assert "may be chance" in summarize_study(sweep(a=[run()], b=[run(0, 3)]))[-1]
 
@@ -134,7 +139,7 @@ def test_a_caveat_names_its_row(sweep):
 
 
 @examples(200)
-@given(*[st.lists(st.integers(0, 30), min_size=1, max_size=4)] * 2)
+@given(*[st.lists(st.integers(0, 30), min_size=2, max_size=4)] * 2)
 def test_only_a_difference_beyond_both_ranges_is_ranked(first, second):
     a, b = (summarize_impacts(run(lag=lag).impact for lag in each)["lag"] for each in (first, second))
     is_higher = compare_figures(a, b) is Change.HIGHER
