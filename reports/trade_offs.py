@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ..harness.api.impact import Impact
 from ..harness.campaign.sweep.cells import Cell
 from ..harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, Figure, summarize_impacts
+from ..harness.campaign.sweep.trade_off import describe_faults
 from .advice import replace_control_characters
 from .impact import NOT_MEASURED, describe_time_scale
 
@@ -36,7 +37,7 @@ def list_entries(cells: Sequence[Cell]) -> list[Entry]:
     nemeses = list(dict.fromkeys(cell.nemesis for cell in cells))
     return [
         Entry(
-            f"{cell.row} under {nemesis}" if len(nemeses) > 1 else cell.row,
+            f"{cell.row} {describe_faults(nemesis)}" if len(nemeses) > 1 else cell.row,
             cell.runs,
             cell.figures,
             cell.worst.impact if cell.worst else None,
@@ -51,7 +52,8 @@ def build_tables(entries: Sequence[Entry], heading: str = "configuration") -> li
     """Return the figures in as many tables as their width needs, or in none if no run has any."""
     if not any(each.impact for each in entries):
         return []
-    names = list(dict.fromkeys([*IMPACT_FIELDS, *(name for each in entries for name in each.figures)]))
+    is_own = {name: figure.kind == "workload" for each in entries for name, figure in each.figures.items()}
+    names = list(dict.fromkeys([*IMPACT_FIELDS, *sorted(is_own, key=is_own.__getitem__)]))
     parts = [names[start : start + MAX_COLUMNS] for start in range(0, len(names), MAX_COLUMNS)]
     return [
         [

@@ -22,10 +22,7 @@ HERE = Path(__file__).parent
 README = HERE.parents[1] / "README.md"
 SHOWN = HERE / "report-verdict.txt"
 """The README's session when its screenshot was taken. A test compares the two."""
-SWEEP = (
-    "sweep --workload produce --nemesis kill,partition,power --vary acks=0,1,all --seeds 4 "
-    "--time-limit 20 --rate 10"
-)
+SWEEP = "study unclean-election --seed 100"
 WIDTH, MARGIN = 1200, 10
 FLAGS = ("--headless", "--disable-gpu", "--disable-background-networking", "--hide-scrollbars")
 
@@ -87,7 +84,7 @@ def main() -> None:
             browser.save_screenshot(HERE / "report-verdict.png")
             SHOWN.write_text(session)
             anomaly.screenshot(str(HERE / "report-story.png"))
-            show(browser, matrix, "main")
+            show(browser, matrix, ".costs")
             browser.save_screenshot(HERE / "durability.png")
             finding = show(browser, write_shop_page(Path(root, "shop.html")), "article.anomaly")
             finding.screenshot(str(HERE / "compose-finding.png"))

@@ -24,7 +24,8 @@ INTRODUCTION = f"""\
 Each section is a bundled [study](../guides/sweeps.md#ask-a-question) of the simulated Kafka broker or of the
 quorum store. Its answer and its tables come from the command shown, with `--seed {SEED}`. A figure is the
 median over the seeds, with their range in parentheses. The guide explains
-[how to read them](../guides/sweeps.md#read-the-loss-and-the-costs)."""
+[how to read them](../guides/sweeps.md#read-the-loss-and-the-costs). A configuration that showed no
+anomaly here may [still permit one](hazards.md) under other faults."""
 
 
 def read_measurements() -> dict[str, list[Cell]]:

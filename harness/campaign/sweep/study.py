@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ...api import anomalies
 from .cells import Cell, group_unshown
 from .trade_off import (
+    describe_faults,
     describe_figures,
     describe_outcome,
     describe_trade_offs,
@@ -45,11 +46,17 @@ def _conclude(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str], measu
         if len({(cell.row, cell.nemesis) for pair in pairs for cell in pair}) < len(cells):
             sentences.append(f"overall, {_describe_findings(by_row)}")
     elif measures and len(cells) == 1:
-        sentences = [*describe_figures(cells, measures), f"'{cells[0].row}' {describe_outcome(cells[0])}"]
+        sentences = [*describe_figures(cells, measures), f"the runs {describe_outcome(cells[0])}"]
     else:
         sentences = ["; ".join([_describe_findings(by_row), *describe_figures(cells, measures)])]
-    # A question about particular measures makes no claim about the workload's other options.
-    if caveats := ", and ".join(_list_caveats(cells, () if measures else unused)):
+    untested = [f"with '{c.row}' {describe_faults(c.nemesis)}, {c.untested}" for c in cells if c.untested]
+    # A question about particular measures leaves other hazards to the lines below the answer.
+    caveats = ", and ".join([*untested, *(() if measures else _list_caveats(cells, unused))])
+    if pairs and len(sentences) == 1:
+        sentences.append(
+            f"however, {caveats}" if caveats else "figures without a range are medians over the seeds"
+        )
+    elif caveats:
         sentences[-1] += f"; however, {caveats}"
     first, *others = sentences
     return " ".join([f"In short: {first}.", *(f"{each[0].upper()}{each[1:]}." for each in others)])
@@ -73,7 +80,7 @@ def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
     proven = [row for row in silent if all(cell.is_conclusive for cell in by_row[row])]
     parts = [f"data is lost {'; '.join(_describe_lossy_configs(losing))}"] if losing else []
     parts += [
-        f"under {nemeses} with {quote_rows(rows)}, {_describe_anomalies(*names)}"
+        f"{describe_faults(nemeses)} with {quote_rows(rows)}, {_describe_anomalies(*names)}"
         for (names, nemeses), rows in wrong.items()
     ]
     parts += [f"nothing was found with {quote_rows(proven)}"] if proven else []
@@ -85,9 +92,6 @@ def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
 def _list_caveats(cells: Sequence[Cell], unused: Sequence[str]) -> Iterator[str]:
     if unused and not any(cell.found for cell in cells):
         yield f"no run tested {' or '.join(unused)}"
-    for cell in cells:
-        if cell.untested:
-            yield f"with '{cell.row}' under {cell.nemesis}, {cell.untested}"
     failing = {cell.row for cell in cells if cell.found}
     for rows, hazards in group_unshown(cells).items():
         if rows and failing.issuperset(rows):
@@ -108,7 +112,7 @@ def _describe_lossy_configs(losing: Mapping[str, tuple[str, ...]]) -> Iterator[s
     """Describe the configurations that lose data, grouped by the nemeses that cause the loss."""
     for under in dict.fromkeys(losing.values()):
         yield (
-            f"under {join_words(under)} with "
+            f"{describe_faults(join_words(under))} with "
             f"{quote_rows([row for row, its in losing.items() if its == under])}"
         )
 
@@ -127,7 +131,7 @@ def _describe_configuration_results(cells: Sequence[Cell]) -> str:
             by_anomaly.setdefault(name, []).append(cell)
     parts = [
         (f"loses data ({name})" if anomalies.get_anomaly_definition(name).loss else f"shows {name}")
-        + " under "
+        + " "
         + ", ".join(_format_anomaly_rate(cell, name) for cell in found)
         for name, found in sorted(
             by_anomaly.items(),
@@ -141,7 +145,7 @@ def _describe_configuration_results(cells: Sequence[Cell]) -> str:
     if proven:
         runs = min(cell.verdicts["valid"] for cell in proven)
         parts.append(
-            f"shows no anomaly under {', '.join(cell.nemesis for cell in proven)} "
+            f"shows no anomaly {describe_faults(', '.join(cell.nemesis for cell in proven))} "
             f"({runs} valid run{'s' * (runs != 1)} or more each: at {CONFIDENCE:.0%} confidence, "
             f"fewer than {anomaly_rate_bound(runs):.0%} of such runs would show one)"
         )
@@ -163,4 +167,4 @@ def _format_anomaly_rate(cell: Cell, name: str) -> str:
     lost = ""
     if cell.lost is not None and cell.lost.value and anomalies.get_anomaly_definition(name).writes:
         lost = f", {100 * cell.lost.value:.2g} % of acknowledged writes"
-    return f"{cell.nemesis} ({cell.found[name]} of {cell.runs} runs{lost})"
+    return f"{describe_faults(cell.nemesis)} ({cell.found[name]} of {cell.runs} runs{lost})"

@@ -70,8 +70,14 @@ def describe_trade_offs(pairs: Sequence[Pair], measures: Sequence[str], *, name_
             opening = f"'{base.row}' {describe_outcome(base)}; "
         else:
             opening = f"compared with '{base.row}', "
-        under = f"under {base.nemesis}, " if name_nemesis and is_new else ""
+        under = f"{describe_faults(base.nemesis)}, " if name_nemesis and is_new else ""
         changes = _describe_changes(pair, measures, with_outcome=not is_safe)
+        same = [
+            name for name in pair.select(Change.SAME, measures) if name not in _list_same(pairs, measures)
+        ]
+        same = [name for name in same if base.figures[name].high]
+        if same and not all(pair.select(change, measures) for change in (Change.LOWER, Change.HIGHER)):
+            changes += f", while {join_words([f'the {name}' for name in same])} stayed about the same"
         sentences.append(f"{under}{opening}'{pair.other.row}' {changes}")
     if rest := "; ".join(_describe_rest(pairs, measures)):
         sentences.append(rest)
@@ -86,9 +92,9 @@ def describe_figures(cells: Sequence[Cell], measures: Sequence[str]) -> Iterator
         names = measures or [
             name for name, each in cell.figures.items() if each.high and each.kind != "latency"
         ]
-        if values := [f"{_spread(cell.figures[n])} for the {n}" for n in names if n in cell.figures]:
-            where = f" of '{cell.row}' under {cell.nemesis}" if len(cells) > 1 else ""
-            yield f"the runs{where} measured {join_words(values)}"
+        if values := [f"the {n} came to {_spread(cell.figures[n])}" for n in names if n in cell.figures]:
+            where = f" {describe_faults(cell.nemesis)}" if len(cells) > 1 else ""
+            yield f"with '{cell.row}'{where}, {join_words(values)}"
 
 
 def _is_clean(cell: Cell) -> bool:
@@ -147,11 +153,15 @@ def _describe_changes(pair: Pair, measures: Sequence[str], *, with_outcome: bool
     return text
 
 
+def _list_same(pairs: Sequence[Pair], measures: Sequence[str]) -> list[str]:
+    first, *others = (pair.select(Change.SAME, measures) for pair in pairs)
+    return [name for name in first if all(name in each for each in others)]
+
+
 def _describe_rest(pairs: Sequence[Pair], measures: Sequence[str]) -> Iterator[str]:
     cells = [cell for pair in pairs for cell in pair]
     names = _list_names(cells, measures)
-    same = [name for name in names if all(name in pair.select(Change.SAME, measures) for pair in pairs)]
-    if same:
+    if same := _list_same(pairs, measures):
         has_one_base = pairs[0].base is pairs[-1].base
         values = [f"the {name}" + f" ({_median(cells[0].figures[name])})" * has_one_base for name in same]
         yield f"{join_words(values)} stayed about the same"
@@ -184,6 +194,10 @@ def sort_anomalies(found: Collection[str]) -> tuple[str, ...]:
 
 def get_meaning(anomaly: str) -> str:
     return anomalies.get_anomaly_definition(anomaly).meaning.partition(";")[0] or "a guarantee is violated"
+
+
+def describe_faults(nemeses: str) -> str:
+    return {"none": "without faults", "schedule": "under the schedule"}.get(nemeses, f"under {nemeses}")
 
 
 def quote_rows(rows: Sequence[str]) -> str:

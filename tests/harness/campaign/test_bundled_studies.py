@@ -38,7 +38,7 @@ DIRECTIONS = {
         "none, +read outage, =write outage, -write latency",
     ],
     "read-repair": ["nonlinearizable", "none, -stale reads, +read repairs"],
-    "rebalance-storm": ["none", "none, -time without an owner", "none, -time without an owner"],
+    "rebalance-storm": ["none", "none, +time without an owner"],
     "retention": ["consume-lost", "none, +records kept"],
     "slow-consumer": ["none", "none, +maximum lag, =send latency"],
     "unclean-election": ["lost-write", "none, +write outage"],

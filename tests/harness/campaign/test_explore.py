@@ -180,10 +180,10 @@ bugs = ["amnesia"]
     assert "Tested: Which anomalies does the workload bag show under " in done.output
     assert "forgetful loses data (lost-write) under toy-kill (2 of 2 runs" in done.output
     assert (
-        "shows no anomaly under none (2 valid runs or more each: at 95% confidence, fewer than 78%"
+        "shows no anomaly without faults (2 valid runs or more each: at 95% confidence, fewer than 78%"
         in done.output
     )
-    assert "In short: data is lost under toy-kill with 'forgetful'." in done.output
+    assert "In short: data is lost under toy-kill with 'forgetful'; with 'forgetful' under toy-kill" in done.output
 
 
 @pytest.mark.parametrize(("runs", "share"), [(0, 1.0), (1, 0.95), (59, 0.0495), (300, 0.00994)])
