@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 import pytest
+from damaged_logs import Chaos
+from damaged_logs import damaged as damaged_eos
 from log_model import eos_history, produce_history
-from test_exactly_once_against_naive import damaged as damaged_eos
-from test_log_against_naive import Chaos
 
 from chaos_harness.checkers.exactly_once import ExactlyOnceChecker
 from chaos_harness.checkers.log import LogChecker

@@ -104,7 +104,8 @@ class _Translator:
             add(("list_end", name, op["high_watermark"], False, True))
         if "sentinel" in op:
             add(("stop", name, max(op["sentinel"], op.get("log_start", 0)), op["end"], is_isolated))
-        add(("read", name, op["from"], [(*r[1:],) for r in op["value"]], op["next"], is_isolated, op["time"]))
+        pairs = [(offset, value) for _, offset, value in op["value"]]
+        add(("read", name, op.get("from", 0), pairs, op.get("next", op["end"]), is_isolated, op["time"]))
         add(("list_start", name, op.get("log_start", 0), True, op["time"]))
 
     def _on_committed(self, op):
