@@ -3,7 +3,6 @@
 The search covers one partition at a time, which keeps it short. A history is illegal if any such part is.
 """
 
-import re
 from dataclasses import replace
 
 from chaos_harness.harness.api import registry
@@ -12,7 +11,6 @@ from tests.checkers.ideal_kafka.search import can_execute
 from tests.checkers.ideal_kafka.steps import list_threads
 
 _OPERATIONS = ("send", "poll", "final-read", "end-offset", "txn", "transfer", "consume", "sink", "committed")
-_PARTITION = re.compile(r"[\w-]+/\d+")
 
 
 def has_log(recording):
@@ -31,8 +29,9 @@ def is_illegal(recording, mutant):
     # A pipeline derives its outputs and commits from its batch, and these mutants would not match them.
     if observation.site in ("transfer", "sink") and mutant.operator in ("dropped", "stale"):
         return False
-    changed = mutant.item or (observation.operation.value, mutant.value)
-    return not is_legal(mutant.apply(recording.ops), _PARTITION.findall(repr((observation.subject, changed))))
+    changed = repr((observation.subject, mutant.item or (observation.operation.value, mutant.value)))
+    partitions = (op.key for op in recording.ops if op.f == "final-read" and repr(op.key) in changed)
+    return not is_legal(mutant.apply(recording.ops), partitions)
 
 
 def is_legal(ops, partitions):
