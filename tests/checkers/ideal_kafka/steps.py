@@ -148,7 +148,7 @@ class _Translator:
         if (producer := (op["process"], op["claim"], name)) not in self._producers:
             if op["f"] == "transfer" and op["type"] == "fail":
                 self._at.clear()  # The rewind after the abort has replaced the record of the first fetch.
-            if commits or any(offset is not None for _, offset, _ in sends):
+            if commits or any(send[1] is not None or send[::2] in self._read_at for send in sends):
                 self._producers.add(producer)
                 add(("init", name, producer))
         if sends and not commits:
