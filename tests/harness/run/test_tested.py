@@ -96,7 +96,8 @@ def test_text_json_and_html_name_the_faults_and_those_that_never_fired(tmp_path:
     assert outcome.folder is not None
 
     text = format_run_summary(msgspec.to_builtins(outcome.result), msgspec.to_builtins(outcome.spec), None)
-    assert text.splitlines()[1:] == [
+    assert text.splitlines()[1].startswith("  measured   no write lost; no write outage")
+    assert text.splitlines()[2:] == [
         "  faults     kill ×2 (n2 ×2)",
         "  untested   pause never fired (1 scheduled)",
     ]
