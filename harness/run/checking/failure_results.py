@@ -78,7 +78,16 @@ def add_failures(
         if all(result.checker != checker for result in merged):
             merged.append(Result(checker=checker, verdict=Verdict.VALID))
         merged = [_add_anomaly(each, anomaly) if each.checker == checker else each for each in merged]
+        if anomaly.name == IMPOSSIBLE_REPLY and not anomaly.allowed:
+            merged = [_without_isolation_summary(each) for each in merged]
     return merged
+
+
+def _without_isolation_summary(result: Result) -> Result:
+    """Remove the claim that the history fits a model, because the history lacks the impossible reads."""
+    if result.checker != "elle" or result.verdict is Verdict.INVALID:
+        return result
+    return msgspec.structs.replace(result, measures={k: v for k, v in result.measures.items() if k != "told"})
 
 
 def _add_anomaly(result: Result, anomaly: Anomaly) -> Result:

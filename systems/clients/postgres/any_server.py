@@ -16,8 +16,6 @@ from . import APPEND, IS_STANDBY, UPSERT, WRITE
 class PostgresProtocol(SqlProtocol):
     port = 5432
     settings = sql.declare_settings(user="postgres", database="postgres")
-    client_modules = ("pg8000",)
-    extra = "postgres"
     read_only_query = IS_STANDBY
     level_query = "SHOW transaction_isolation"
     candidates: Mapping[str, Sequence[str]] = {
