@@ -114,7 +114,9 @@ class Broker:
         """Store a commit. With the fence `committer`, a new coordinator has found it in its log."""
         changes = {}
         for partition, offset in offsets:
-            changes["offsets", partition] = (*state.get(("offsets", partition), (None,)), offset)
+            # Earlier offsets only distinguish the kinds of a wrong fetch, and multiply the states.
+            earlier = state.get(("offsets", partition), (None,)) if set(self._waived) - DOUBTFUL else ()
+            changes["offsets", partition] = (*earlier, offset)
             if generation is not None:
                 self._need("generation", generation >= state.get((fence, partition), 0))
                 changes |= _raise(state, ("committer", partition), generation)

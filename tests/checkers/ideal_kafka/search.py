@@ -42,6 +42,7 @@ def can_execute(threads, waived=DOUBTFUL, retention_ms=math.inf):
 
 def _list_moves(broker, threads, running, state, now):
     moves = []
+    fetches = {step[1:3] for n, at in running.items() for step in threads[n].steps[at] if step[0] == "fetch"}
     for number in sorted(running, key=lambda n: threads[n].get_deadline(running[n])):
         steps, at = threads[number].steps, running[number]
         rest = running | {number: at + 1}
@@ -50,13 +51,16 @@ def _list_moves(broker, threads, running, state, now):
         for name, *arguments in steps[at]:
             if name == "wait" and now < arguments[0]:
                 continue
+            # The commit of a killed client that nothing fences can wait until a fetch needs it.
+            if name == "store" and len(arguments) == 1 and fetches.isdisjoint(arguments[0]):
+                continue
             try:
                 changes = {} if name == "wait" else getattr(broker, name)(state, *arguments)
             except Impossible:
                 continue
             moves.append((dict(rest), state | changes))
             # A step that cannot hinder any other needs no alternatives.
-            if changes.items() <= state.items() or name == "abort":
+            if name == "abort" or (name != "store" and changes.items() <= state.items()):
                 return moves[-1:]
     return moves
 

@@ -23,8 +23,8 @@ def is_about_log(mutant):
 
 def is_illegal(recording, mutant):
     observation = mutant.observation
-    # The client chooses the partitions that it fetches, and derives its own position.
-    if observation.path[0] == "resumed" and mutant.operator != "lowered":
+    # The client chooses the partitions that it fetches, and derives its own position. -1 means no offset.
+    if observation.path[0] == "resumed" and (mutant.operator != "lowered" or mutant.item[1] == 0):
         return False
     # A pipeline derives its outputs and commits from its batch, and these mutants would not match them.
     if observation.site in ("transfer", "sink") and mutant.operator in ("dropped", "stale"):
