@@ -27,6 +27,7 @@ class AdapterClusterView:
         self._members = tuple(node.name for node in topology.nodes if node.role != BESIDE)
         self._roles: dict[str, str] = {}
         self._visits = Counter({node.name: 0 for node in topology.founders if node.role != BESIDE})
+        self._proxies = topology.proxies
         self._shard = ""
         self._shard_visits: Counter[str] = Counter()
         self._has_guessed = False
@@ -68,7 +69,7 @@ class AdapterClusterView:
         leaders = [name for name, role in self._roles.items() if role in LEADER_ROLES]
         leaders = [name for name in leaders if name in nodes or not self.shards]
         leader = leaders[-1] if leaders else self._learned.leader
-        if leader is None:
+        if leader is None or leader in self._proxies:  # A proxy accepts writes, but does not lead.
             raise RoleUnknownError(function)
         if function == "followers":
             return tuple(name for name in nodes if name != leader)
