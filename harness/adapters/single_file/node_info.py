@@ -66,7 +66,7 @@ class StartingNode(Node, frozen=True, kw_only=True):
     run_id: str = ""
     """A name that all nodes of this cluster share, and that no other run has."""
     nodes: Mapping[str, Node] = {}
-    """Where this node or service reaches each node, as `n1`, and each of its other ports, as `n1_api`."""
+    """Where this node or service reaches each node, as "n1", and each of its other ports, as "n1_api"."""
     primary: Node | None = None
     """The node that `promote` was last run at, or else the first one."""
 

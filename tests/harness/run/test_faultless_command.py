@@ -17,7 +17,9 @@ LOSS = Anomaly(name="lost-write", summary="gone", ops=())
 @pytest.mark.parametrize("schedule", [None, Schedule((Fault(at_ms=1, kind="kill", selector="n1"),))])
 def test_summary_and_report_show_the_same_test_without_faults(schedule):
     command = format_faultless_command(msgspec.structs.replace(SPEC, schedule=schedule), [LOSS])
-    assert command == "chaos test --system mine.toml --workload set --nemesis none --on local --seed 3"
+    assert (
+        command == "chaos test --system mine.toml --workload set --nemesis none --on local --nodes 3 --seed 3"
+    )
     result = msgspec.to_builtins(
         {"verdict": "invalid", "results": [{"anomalies": [LOSS]}], "without_faults": command}
     )
