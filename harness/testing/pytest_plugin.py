@@ -202,7 +202,8 @@ class Chaos:
         summary = self._run_seeds_and_assert_verdict(
             spec, seeds, expected, test.cores, situations=test.situations
         )
-        _assert_limits(test, summary)
+        if test.parse_limits() or test.fail_on_not_shown:
+            _assert_limits(test, summary)
         return summary
 
     def replay(
