@@ -73,6 +73,11 @@ def _format_figure(entry: Entry, name: str) -> str:
     )
     if span := figure.format_range():
         text += f" ({span})"
+    seconds = figure.format_longest()
+    if figure.largest and figure.largest < figure.high:
+        text += f", up to {figure.largest:,}{seconds and f' or {seconds}'} in one fault"
+    elif seconds:
+        text += f", {'up to ' * (figure.runs > 1)}{seconds}"
     if figure.partial:
         text += ", partial"
     return text if figure.runs == entry.runs else f"{text}, measured in {figure.runs} of {entry.runs} runs"

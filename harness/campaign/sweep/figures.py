@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from math import isclose
 from statistics import median
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -34,6 +34,9 @@ class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
     """For an outage, True if some requests were served during most of it."""
     at_least: bool = False
     """For an outage, True if it may have been longer than a run could measure."""
+    largest: int | None = None
+    longest_s: float | None = None
+    """For the loss, the most writes and the most seconds of writes that one fault lost in any run."""
 
     def format_median(self) -> str:
         return f"{'at least ' * self.at_least}{self._format(self.median)} {self.unit}".strip()
@@ -42,6 +45,10 @@ class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
         """Return the lowest and the highest value, or an empty string if they look the same."""
         low, high = self._format(self.low), self._format(self.high)
         return "" if low == high else f"{low}{separator}{high}"
+
+    def format_longest(self) -> str:
+        """Return the most seconds of writes that one fault lost, or an empty string if that tells nothing."""
+        return f"{self.longest_s:.1f} s of writes" if (self.longest_s or 0) >= 0.1 else ""
 
     def _format(self, value: float) -> str:
         if abs(value) >= 100:
@@ -87,11 +94,11 @@ def summarize_impacts(impacts: Iterable[Impact]) -> dict[str, Figure]:
 
 
 def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
-    def single(kind: Kind, unit: str, value: float, **flags: bool) -> Figure:
-        return Figure(kind, unit, 1, value, value, value, **flags)
+    def single(kind: Kind, unit: str, value: float, **details: Any) -> Figure:
+        return Figure(kind, unit, 1, value, value, value, **details)
 
-    if impact.loss is not None:
-        yield LOST, single("loss", "", impact.loss.writes)
+    if loss := impact.loss:
+        yield LOST, single("loss", "", loss.writes, largest=loss.largest, longest_s=loss.longest_s)
     for name, outage in ((WRITE_OUTAGE, impact.writes), (READ_OUTAGE, impact.reads)):
         if outage is None:
             continue
@@ -106,12 +113,15 @@ def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
 
 def _merge(figures: list[Figure]) -> Figure:
     values = [each.median for each in figures]
+    seconds = [each.longest_s for each in figures if each.longest_s is not None]
     return msgspec.structs.replace(
         figures[0],
         runs=len(values),
         median=round(median(values), 4),
         low=min(values),
         high=max(values),
+        largest=max((each.largest for each in figures if each.largest is not None), default=None),
+        longest_s=max(seconds) if len(seconds) == len(figures) else None,
         partial=any(values) and all(each.partial for each in figures if each.median),
         at_least=any(each.at_least for each in figures),
     )

@@ -52,10 +52,8 @@ def _conclude(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str], measu
     untested = [f"with '{c.row}' {describe_faults(c.nemesis)}, {c.untested}" for c in cells if c.untested]
     # A question about particular measures leaves other hazards to the lines below the answer.
     caveats = ", and ".join([*untested, *(() if measures else _list_caveats(cells, unused))])
-    if pairs and len(sentences) == 1:
-        sentences.append(
-            f"however, {caveats}" if caveats else "figures without a range are medians over the seeds"
-        )
+    if caveats and pairs and len(sentences) < 3:
+        sentences.append(f"however, {caveats}")
     elif caveats:
         sentences[-1] += f"; however, {caveats}"
     first, *others = sentences

@@ -60,7 +60,7 @@ def pick_pairs(cells: Sequence[Cell], measures: Sequence[str] = ()) -> list[Pair
 
 
 def describe_trade_offs(pairs: Sequence[Pair], measures: Sequence[str], *, name_nemesis: bool) -> list[str]:
-    """Return a sentence for each pair, and one on the figures that did not differ."""
+    """Return a sentence for each pair, and then those on the loss and on the figures that did not differ."""
     sentences = []
     is_safe = all(_is_clean(cell) for pair in pairs for cell in pair)
     for position, pair in enumerate(pairs):
@@ -79,6 +79,12 @@ def describe_trade_offs(pairs: Sequence[Pair], measures: Sequence[str], *, name_
         if same and not all(pair.select(change, measures) for change in (Change.LOWER, Change.HIGHER)):
             changes += f", while {join_words([f'the {name}' for name in same])} stayed about the same"
         sentences.append(f"{under}{opening}'{pair.other.row}' {changes}")
+    if len(pairs) == 1:
+        sentences += [
+            f"the largest loss with '{cell.row}' covered {seconds}"
+            for cell in pairs[0]
+            if LOST in cell.figures and (seconds := cell.figures[LOST].format_longest())
+        ]
     if rest := "; ".join(_describe_rest(pairs, measures)):
         sentences.append(rest)
     return sentences

@@ -167,6 +167,21 @@ def test_the_table_never_shows_the_unmeasured_as_zero(sweep):
     assert text.count("Simulated times") == text.count("because nothing reads") == 1
 
 
+@pytest.mark.parametrize(
+    ("loss", "text"),
+    [
+        (Loss(writes=9, largest=9, longest_s=3), "7 (5–9), up to 3.0 s of writes"),
+        (Loss(writes=9, largest=4, longest_s=1), "7 (5–9), up to 5 or 2.0 s of writes in one fault"),
+        (Loss(writes=9, largest=9, longest_s=None), "7 (5–9)"),
+    ],
+)
+def test_the_table_gives_the_largest_loss_of_one_fault(sweep, loss, text):
+    losses = (Loss(writes=5, largest=5, longest_s=2), loss)
+    runs = [msgspec.structs.replace(run(1), impact=Impact(start_s=0, end_s=9, loss=each)) for each in losses]
+    [[_, row]] = build_tables(list_entries(sweep(a=runs)))
+    assert row[1] == text
+
+
 def test_the_page_begins_with_the_worst_run(sweep, tmp_path):
     cells = sweep(**{"<a>": [run(1), run(8, 30)]})
     [strip] = draw_strips(cells).strips
