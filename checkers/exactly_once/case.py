@@ -48,6 +48,15 @@ class FindingContext:
     finding: AnomalyInstance
     ops: list[Op]
 
+    @property
+    def has_transactions(self) -> bool:
+        return self.place.context.config.get("eos.producer") != "idempotent"
+
+    @property
+    def unit(self) -> str:
+        """The word for one cycle of a pipeline."""
+        return "transaction" if self.has_transactions else "batch"
+
     def get_operation_of_transaction(self, transaction: Transaction) -> Operation:
         return self.place.seen.operations[transaction.operation]
 
@@ -116,35 +125,37 @@ def build_transaction_timeline_steps(
     if not doing and inputs:
         doing = f", which consumes {inputs} input{'' if inputs == 1 else 's'}"
     plan = invoke.extra.get("plan")
+    if plan == "abort" and not case.has_transactions:
+        plan = None
     made_to = f" (the workload makes it {plan})" if plan in PLANS and plan != "crash" else ""
-    label = f"begin transaction {name}{doing}"
+    label = f"begin {case.unit} {name}{doing}"
     if any(to_hashable(value) == case.finding.value for _, _, value in transaction.inputs):
-        label = f"begin transaction {name}, which consumes {format_value(case.finding.value)}"
+        label = f"begin {case.unit} {name}, which consumes {format_value(case.finding.value)}"
     events = coordinator_events(case.place.said, case.place.seen, operation)
     beats = [
-        completion_step(Operation(invoke, None), f"{who} begins transaction {name}{doing}{made_to}").annotate(
+        completion_step(Operation(invoke, None), f"{who} begins {case.unit} {name}{doing}{made_to}").annotate(
             label=label + made_to, kind=StepKind.BEGIN
         ),
         *build_coordinator_timeline_steps(events),
     ]
     why = "" if completion is None or completion.error is None else f" ({completion.error})"
     words = {
-        "committed": f"{who} learns that transaction {name} is committed",
-        "aborted": f"{who} learns that transaction {name} is aborted{why}",
-        "unknown": f"{who} never learns the outcome of transaction {name}{why}",
-        "empty": f"{who} ends transaction {name}: there was nothing to read",
+        "committed": f"{who} learns that {case.unit} {name} is committed",
+        "aborted": f"{who} learns that {case.unit} {name} is aborted{why}",
+        "unknown": f"{who} never learns the outcome of {case.unit} {name}{why}",
+        "empty": f"{who} ends {case.unit} {name}: there was nothing to read",
     }
     if completion is not None:
         node = find_coordinator_node(events) if transaction.fate in ("committed", "aborted") else None
-        label = f"transaction {name}: {FATES[transaction.fate]}{why}"
+        label = f"{case.unit} {name}: {FATES[transaction.fate]}{why}"
         if is_abandoned(completion):
-            words["unknown"] = f"{who} abandons transaction {name} without asking to commit{why}"
-            label = f"transaction {name}: abandoned{why}"
+            words["unknown"] = f"{who} abandons {case.unit} {name} without asking to commit{why}"
+            label = f"{case.unit} {name}: abandoned{why}"
         beats.append(
             completion_step(operation, words[transaction.fate], node).annotate(label=label, kind=StepKind.END)
         )
         if "crashed" in completion.extra:
-            when = f"after transaction {name} is committed"
+            when = f"after {case.unit} {name} is committed"
             if has_crashed_before_offsets(case, transaction):
                 when = f"after committing the outputs of {name}, but before committing its input offsets"
             beats.append(completion_step(operation, f"{who} crashes {when}").annotate(kind=StepKind.CRASH))
@@ -155,7 +166,7 @@ def has_crashed_before_offsets(case: FindingContext, transaction: Transaction) -
     """Return True if the process crashed between committing its outputs and its separate offsets."""
     completion = case.get_operation_of_transaction(transaction).completion
     config = case.place.context.config
-    is_separate = config.get("eos.offsets") == "separate" or config.get("eos.producer") == "idempotent"
+    is_separate = config.get("eos.offsets") == "separate" or not case.has_transactions
     return is_separate and completion is not None and "crashed" in completion.extra
 
 

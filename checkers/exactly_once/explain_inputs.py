@@ -38,7 +38,7 @@ def explain_duplicated_input(case: FindingContext) -> Explanation:
     copies.sort(key=lambda copy: _start_index(case, copy[2]))
     aborted = [txn for _, _, txn in copies if _was_transaction_aborted(case, txn)]
     steps = [
-        f"{p} offset {o} by transaction {txn} "
+        f"{p} offset {o} by {case.unit} {txn} "
         f"({describe_transaction_outcome(case, txn)}{', and yet visible' if txn in aborted else ''})"
         for p, o, txn in copies
     ]
@@ -73,7 +73,7 @@ def explain_duplicated_input(case: FindingContext) -> Explanation:
     reads: list[RankedEntry] = []
     for partition in dict.fromkeys(partition for partition, _, _ in copies):
         here = [(offset, txn) for name, offset, txn in copies if name == partition]
-        shown_as = join_names_as_english_list([f"{offset} (transaction {txn})" for offset, txn in here])
+        shown_as = join_names_as_english_list([f"{offset} ({case.unit} {txn})" for offset, txn in here])
         reads += final_read_step(
             case.place, partition, here[0][0], f"has an output of it at offset {shown_as}"
         )
@@ -134,7 +134,7 @@ def explain_lost_input(case: FindingContext) -> Explanation:
     committed = finding.detail["committed"]
     taken = case.find_readers(finding.partition, finding.offset, finding.value)
     tries = [
-        f"transaction {t.name} of process {case.get_operation_of_transaction(t).process} "
+        f"{case.unit} {t.name} of process {case.get_operation_of_transaction(t).process} "
         f"({describe_transaction_outcome(case, t.name)})"
         for t in taken
     ]
@@ -145,7 +145,7 @@ def explain_lost_input(case: FindingContext) -> Explanation:
     elif replaced := _find_replaced_input(case):
         reader, value = replaced
         who = (
-            f"was never consumed: transaction {reader.name} had read a different record at that offset, "
+            f"was never consumed: {case.unit} {reader.name} had read a different record at that offset, "
             f"{format_value(value)}"
         )
         # The loss began when the log dropped that record, which may be long before this one was sent.
@@ -166,7 +166,7 @@ def explain_lost_input(case: FindingContext) -> Explanation:
         first = min(offset for name, offset, _ in passed.inputs if name == finding.partition)
         operation = case.get_operation_of_transaction(passed)
         summary += (
-            f"; transaction {passed.name} of process {operation.process} continued from offset {first} and "
+            f"; {case.unit} {passed.name} of process {operation.process} continued from offset {first} and "
             f"committed at {format_completion_time(operation)}, advancing the group's offset"
         )
         begin, *rest = build_transaction_timeline_steps(

@@ -62,6 +62,8 @@ def explain_lost_write(place: ExplanationContext, finding: AnomalyInstance, ops:
     replicas = place.get_replica_history(name)
     who = f" by {node}" if (node := find_responding_leader(replicas, writing, loss)) is not None else ""
     acknowledged = f"acknowledged to process {writing.process}{who} at {format_completion_time(writing)}"
+    if offset is None and str(place.context.config.get("acks")) == "0":
+        acknowledged = f"sent by process {writing.process} with acks=0 at {format_completion_time(writing)}"
     if writing.outcome != "ok" and not is_partial_batch(writing):
         acknowledged = (
             f"written by process {writing.process} in a transaction of which other records were read"
