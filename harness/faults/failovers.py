@@ -63,14 +63,14 @@ class _Strike:
 
 
 class FailoverMeter:
-    """Follows the leaders that are known when the first fault starts."""
+    """Follows the leader of each log, from the first fault at whose start it is known."""
 
     def __init__(self, cluster: Cluster, view: ClusterView) -> None:
         self.is_slow = False
         """True once a takeover has come only because its fault was held."""
         self._cluster = cluster
         self._view = view
-        self._first: dict[str, str] | None = None
+        self._first: dict[str, str] = {}
         self._before: dict[str, str] = {}
         self._invoked_ns = 0
         self._strikes: dict[int, _Strike] = {}
@@ -87,7 +87,7 @@ class FailoverMeter:
         elif type == "invoke":
             self._before = self._get_leaders()
             self._invoked_ns = self._cluster.now_ns()
-            self._first = self._before if self._first is None else self._first
+            self._first = self._before | self._first
         elif type == "ok" and fault_kinds()[f].leaves != "running":
             self._record_start(f, value)
 
@@ -96,7 +96,7 @@ class FailoverMeter:
         targets = [node for node in value.get("targets", ()) if node in members]
         self._has_disabled_node |= bool(targets)
         leaders = {log: node for log, node in self._before.items() if node in targets}
-        if not (leaders and self._first) or BEFORE_CRASH in value.get("params", ()):
+        if not leaders or BEFORE_CRASH in value.get("params", ()):
             return
         is_complete = len(targets) == 1
         if fault_kinds()[kind].aimed_at == "links":

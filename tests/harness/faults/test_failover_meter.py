@@ -23,7 +23,7 @@ def play(*faults, leaders=(), until_s=200, system=None):
 
     async def elect(scene):
         for at_s, node in leaders:
-            asyncio.get_running_loop().call_at(at_s, setattr, scene.view, "leader", (node,))
+            asyncio.get_running_loop().call_at(at_s, setattr, scene.view, "leader", (node,) if node else ())
         await asyncio.sleep(until_s)
 
     scene.play(*faults, meanwhile=elect)
@@ -76,3 +76,8 @@ def test_next_fault_waits_for_health_only_after_a_slow_failover(takeover_s, chec
     second = replace(fault("kill", "n3", 10_000), start_when=Condition("rejoined"))
     play(held("kill", 1), second, leaders=[(takeover_s, "n2")], system=system)
     assert system.recovered.await_count == checks
+
+
+def test_leader_that_is_unknown_at_the_first_fault_is_followed_later():
+    leaders = [(0, ""), (8, "n1"), (30, "n2")]
+    assert play(held("kill", 1, "n3"), held("kill", 10), leaders=leaders)[0] == [4, 22]
