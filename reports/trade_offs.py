@@ -92,12 +92,18 @@ def list_notes(entries: Sequence[Entry]) -> Iterator[str]:
     yield per_run * any(each.runs > 1 for each in entries) + "A latency is the median outside faults."
     if any(figure.partial for each in entries for figure in each.figures.values()):
         yield "In a partial outage, some requests were served."
-    yield from dict.fromkeys(
-        f"Not measured: {name}, because {each.impact.unmeasured[field]}."
-        for name, field in IMPACT_FIELDS.items()
-        for each in entries
-        if each.impact and name not in each.figures and field in each.impact.unmeasured
-    )
+    if any(figure.at_least for each in entries for figure in each.figures.values()):
+        yield "'At least' means that a run ended first, or that for a while no request could show an outage."
+    for name, field in IMPACT_FIELDS.items():
+        reasons = {
+            each.label: each.impact.unmeasured[field]
+            for each in entries
+            if each.impact and name not in each.figures and field in each.impact.unmeasured
+        }
+        if reasons:
+            label, reason = next(iter(reasons.items()))
+            example = f" (as with '{label}')" if len(set(reasons.values())) > 1 else ""
+            yield f"Not measured: {name}, because {reason}{example}."
     if note := describe_time_scale(impacts):
         yield note
 

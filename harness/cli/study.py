@@ -17,7 +17,7 @@ from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep.cells import list_unshown_by_rows
 from ..campaign.sweep.experiment import describe_experiment, list_unused_options
 from ..campaign.sweep.matrix import Row, list_studies, load_matrix, name_configuration
-from ..campaign.sweep.study import summarize_study
+from ..campaign.sweep.study import anomaly_rate_bound, summarize_study
 from . import options
 from .help_sections import SectionedCommand
 from .series_options import SeriesOptions, with_series_options
@@ -88,12 +88,20 @@ def command(
     click.echo()
     print_tables(asked, cells)
     print_unshown_hazards(cells)
-    click.secho(f"Tested: {tested}", bold=True)
-    for line in details:
-        click.echo(f"  {line}")
-    click.secho("Answer to the tested question:", bold=True)
-    for paragraph in summary[:-1]:
-        click.echo(f"  {paragraph}")
+    if asked.measures and all(cell.is_conclusive for cell in cells):
+        # The matrix says what it tests, and the answer above is about that.
+        if runs := [cell.verdicts["valid"] for cell in cells if not cell.found]:
+            bound = anomaly_rate_bound(min(runs))
+            click.echo(
+                f"These seeds can miss an anomaly that occurs in up to {bound:.0%} of runs (95% confidence)."
+            )
+    else:
+        click.secho(f"Tested: {tested}", bold=True)
+        for line in details:
+            click.echo(f"  {line}")
+        click.secho("Answer to the tested question:", bold=True)
+        for paragraph in summary[:-1]:
+            click.echo(f"  {paragraph}")
     print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
     return code

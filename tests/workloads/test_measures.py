@@ -166,7 +166,11 @@ def test_blind_puts_are_all_kept_or_all_but_one_discarded(keep):
     measures, outcome = run("siblings", 1, settings, system="quorum", rate=40)
     puts = len(list_acknowledged(outcome, "put"))
     assert measures["values discarded"] == (0 if keep == "all" else puts - 1)
-    assert (measures["reads to merge"] > 0) is (measures["most siblings"] > 1) is (keep == "all")
+    assert (
+        (measures["share of reads with siblings"] > 0)
+        is (measures["largest sibling count"] > 1)
+        is (keep == "all")
+    )
 
 
 @pytest.mark.campaign
@@ -189,8 +193,8 @@ def test_a_fifth_node_takes_a_fifth_of_the_keys(copies):
     measures, _ = run("write-once", 7, settings, join, system="quorum", nodes=4)
     assert measures["keys moved"] == pytest.approx(20, abs=5)
     # A hash modulo 4 says nothing about the same hash modulo 5.
-    assert measures["keys modulo would move"] == pytest.approx(100 - 20 * copies, abs=5)
-    assert measures["fullest node"] < 1.25
+    assert measures["keys moved by modulo hashing"] == pytest.approx(100 - 20 * copies, abs=5)
+    assert measures["load of the fullest node"] < 1.25
 
 
 @pytest.mark.long

@@ -131,7 +131,9 @@ def measure_placement(context: CheckContext) -> list[Measure]:
     load = Counter(node for nodes in holders.values() for node in nodes)
     if not load:
         return []
-    balance = Measure("fullest node", round(max(load.values()) * len(last) / load.total(), 2), "× mean")
+    balance = Measure(
+        "load of the fullest node", round(max(load.values()) * len(last) / load.total(), 2), "× mean"
+    )
     if set(first) == set(last):
         pairs = {pair for nodes in holders.values() for pair in combinations(sorted(nodes), 2)}
         return [balance, measure_share("node pairs sharing keys", len(pairs), comb(len(last), 2))]
@@ -142,7 +144,7 @@ def measure_placement(context: CheckContext) -> list[Measure]:
     return [
         balance,
         measure_share("keys moved", moved, len(before) * copies),
-        measure_share("keys modulo would move", rehashed, len(before) * copies),
+        measure_share("keys moved by modulo hashing", rehashed, len(before) * copies),
     ]
 
 

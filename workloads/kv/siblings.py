@@ -89,8 +89,8 @@ class SiblingsWorkload(Workload):
         sizes = [len(op.value) for op in history.ops if op.f == "get" and op.type == "ok"]
         return [
             Measure("values discarded", get_metrics(results, "siblings").get("lost")),
-            measure_share("reads to merge", sum(size > 1 for size in sizes), len(sizes)),
-            Measure("most siblings", max(sizes, default=None)),
+            measure_share("share of reads with siblings", sum(size > 1 for size in sizes), len(sizes)),
+            Measure("largest sibling count", max(sizes, default=None)),
         ]
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:

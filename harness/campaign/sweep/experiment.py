@@ -19,7 +19,7 @@ def describe_experiment(matrix: Matrix) -> list[str]:
     workloads = list(dict.fromkeys(spec.workload for spec in specs))
     nemeses = () if matrix.schedule else matrix.nemeses
     faults = " or ".join(nemeses) or "the given schedule"
-    under = "without faults" if faults == "none" else f"under {faults}"
+    under = "without a nemesis" if faults == "none" else f"under {faults}"
     lines = [f"Which anomalies does the workload {' or '.join(workloads)} show {under}?"]
     for name in workloads:
         workload: Workload = registry.load("workloads", name)

@@ -76,7 +76,7 @@ def describe_trade_offs(pairs: Sequence[Pair], measures: Sequence[str], *, name_
             name for name in pair.select(Change.SAME, measures) if name not in _list_same(pairs, measures)
         ]
         same = [name for name in same if base.figures[name].high]
-        if same and not all(pair.select(change, measures) for change in (Change.LOWER, Change.HIGHER)):
+        if same:
             changes += f", while {join_words([f'the {name}' for name in same])} stayed about the same"
         sentences.append(f"{under}{opening}'{pair.other.row}' {changes}")
     if len(pairs) == 1:
@@ -98,7 +98,7 @@ def describe_figures(cells: Sequence[Cell], measures: Sequence[str]) -> Iterator
         names = measures or [
             name for name, each in cell.figures.items() if each.high and each.kind != "latency"
         ]
-        if values := [f"the {n} came to {_spread(cell.figures[n])}" for n in names if n in cell.figures]:
+        if values := [f"the {n} came to {_summarize(cell.figures[n])}" for n in names if n in cell.figures]:
             where = f" {describe_faults(cell.nemesis)}" if len(cells) > 1 else ""
             yield f"with '{cell.row}'{where}, {join_words(values)}"
 
@@ -143,8 +143,8 @@ def _describe_changes(pair: Pair, measures: Sequence[str], *, with_outcome: bool
     for name in pair.select(Change.UNCLEAR, measures):
         old, new = before[name], after[name]
         values = f"{_spread(new)} against {_spread(old)}"
-        # What occurred in every run of one row and in none of the other is a fact, however much it varies.
-        if (old.low and not new.high) or (new.low and not old.high):
+        # What occurred in only one of the rows is a fact, however much it varies.
+        if bool(old.high) != bool(new.high):
             apart.append(f"{values} for the {name}")
         else:
             unranked.append(f"the {name} ({values})")
@@ -153,9 +153,6 @@ def _describe_changes(pair: Pair, measures: Sequence[str], *, with_outcome: bool
     text = text or "made no clear difference"
     if unranked:
         text += f", and these runs cannot rank {join_words(unranked)}"
-    may_cost = any(pair.select(change, ()) for change in (Change.HIGHER, Change.UNCLEAR, Change.UNMEASURED))
-    if pair.is_safer and not may_cost and pair.select(Change.SAME, ()):
-        return f"{text}, at no cost that these runs measured"
     return text
 
 
@@ -174,8 +171,12 @@ def _describe_rest(pairs: Sequence[Pair], measures: Sequence[str]) -> Iterator[s
     for name in names:
         if lacking := list(dict.fromkeys(cell.row for cell in cells if name not in cell.figures)):
             known = {f"{_spread(c.figures[name])} with '{c.row}'": None for c in cells if name in c.figures}
-            values = f"was {join_words(list(known))}, and " if known else ""
-            yield f"the {name} {values}could not be measured with {quote_rows(lacking)}"
+            # Only a row that may look safe needs the warning that a cost is unknown.
+            unknown = [row for row in lacking if any(c.row == row and not c.found for c in cells)]
+            parts = [f"was {join_words(list(known))}"] if known else []
+            if unknown or not known:
+                parts.append(f"was not measured with {quote_rows(lacking)}")
+            yield f"the {name} {', and '.join(parts)}"
     if all(map(_is_clean, cells)):
         yield "none of these runs showed an anomaly"
     if any(cell.runs == 1 for cell in cells):
@@ -184,6 +185,11 @@ def _describe_rest(pairs: Sequence[Pair], measures: Sequence[str]) -> Iterator[s
 
 def _median(figure: Figure) -> str:
     return figure.format_median() + " for some requests" * (figure.partial and figure.median > 0)
+
+
+def _summarize(figure: Figure) -> str:
+    span = figure.format_range()
+    return _median(figure) + (span and f" ({span})")
 
 
 def _spread(figure: Figure) -> str:
@@ -203,7 +209,7 @@ def get_meaning(anomaly: str) -> str:
 
 
 def describe_faults(nemeses: str) -> str:
-    return {"none": "without faults", "schedule": "under the schedule"}.get(nemeses, f"under {nemeses}")
+    return {"none": "without a nemesis", "schedule": "under the schedule"}.get(nemeses, f"under {nemeses}")
 
 
 def quote_rows(rows: Sequence[str]) -> str:

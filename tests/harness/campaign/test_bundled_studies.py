@@ -42,8 +42,8 @@ DIRECTIONS = {
     "retention": ["consume-lost", "none, +records kept"],
     "slow-consumer": ["none", "none, +maximum lag, =send latency"],
     "unclean-election": ["lost-write", "none, +write outage"],
-    "vector-clocks": ["sibling-lost", "none, +reads to merge, +most siblings"],
-    "virtual-nodes": ["none", "none, -fullest node, +node pairs sharing keys"],
+    "vector-clocks": ["sibling-lost", "none, +share of reads with siblings, +largest sibling count"],
+    "virtual-nodes": ["none", "none, -load of the fullest node, +node pairs sharing keys"],
 }
 """For each row, its anomaly, and then how its figures compare with those of the first row."""
 IN_CI = ("consistent-hashing", "vector-clocks")
@@ -64,7 +64,7 @@ def assert_direction(name, cells, answer):
     if name == "consistent-hashing":
         # A fifth node takes a fifth of the keys, whereas only a fifth keep their remainder.
         assert first["keys moved"].median == pytest.approx(20, abs=6)
-        assert first["keys modulo would move"].median == pytest.approx(80, abs=6)
+        assert first["keys moved by modulo hashing"].median == pytest.approx(80, abs=6)
 
 
 @pytest.mark.long

@@ -180,7 +180,7 @@ bugs = ["amnesia"]
     assert "Tested: Which anomalies does the workload bag show under " in done.output
     assert "forgetful loses data (lost-write) under toy-kill (2 of 2 runs" in done.output
     assert (
-        "shows no anomaly without faults (2 valid runs or more each: at 95% confidence, fewer than 78%"
+        "shows no anomaly without a nemesis (2 valid runs or more each: at 95% confidence, fewer than 78%"
         in done.output
     )
     assert (

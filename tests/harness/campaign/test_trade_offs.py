@@ -80,8 +80,7 @@ def sweep(tmp_path):
         ([run(0, 2, 3)] * 2, "showed no anomaly, but raised the send latency from 1.0 ms to 3.0 ms"),
         (
             [run()] * 2,
-            "showed no anomaly and lowered the write outage from 2.0 s to 0 s, "
-            "at no cost that these runs measured",
+            "showed no anomaly and lowered the write outage from 2.0 s to 0 s",
         ),
         (
             [run(0, 3), run(0, 15)],
