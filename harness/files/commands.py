@@ -20,13 +20,15 @@ _WORD = re.compile(r"""(?:[^ \t\r\n'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+""", re.
 # Arguments such as `a=1&b=2`, `user=a;` and Redis's `>password` are no shell syntax.
 _OPERATOR = re.compile(r"""[<>|&]+|[\d&>]>.*|[<>](?:&\d|[^<>]*[./][^<>]*)|[^='"\\]*;|[^'"\\]*(?:\$\(|`).*""")
 _SHELL_WORD = re.compile(r"cd|exec|export|source|ulimit|\.|[A-Za-z_]\w*=.*")
-_SCRIPT_OPTION = re.compile(r"(?:^|[ /])(?:ba|da|a|k|z)?sh(?: -\w+| pipefail)* -\w*c\w*$")
+_SCRIPT_OPTION = re.compile(r"(?:^|[ /])(?:ba|da|a|k|z)?sh(?: [-+]\w*[oO] \w+| --?[\w-]+)* -\w*c\w*$")
 _INTERPRETER = re.compile(
-    r"(?:(?:ba|da|a|k|z)?sh|python|pypy|uv|poetry|node|npx|tsx|deno|bun|java|dotnet|ruby|perl|php|lua|elixir)"
-    r"[\d.]*|run|-jar|-cp"
+    r"(?:(?:ba|da|a|k|z)?sh|python|pypy|uv|poetry|node|npx|tsx|deno|bun|java|dotnet|ruby|perl|php|lua|elixir"
+    r"|julia)[\d.]*|run|-jar|-cp"
 )
+_LAUNCHER_WORD = re.compile(r"(?:.*/)?(?:env|timeout|nice|nohup|taskset|stdbuf)|-.*|\w+=.*|\d[\d.,-]*[smh]?")
+_OUTPUT_OPTION = re.compile(r"-o|--?(?:\w+-)*(?:out|output|write|save|dump|dest|log)(?:file|-[\w-]+)?")
 _CODE_SUFFIX = re.compile(
-    r"\.(?:py[cz]?|[cm]?[jt]s|sh|bash|jar|java|kts|scala|groovy|clj|go|rb|ru|pl|php|lua|exs?|jl|dll|csproj)"
+    r"\.(?:py[cz]?|[cm]?[jt]s|sh|bash|jar|java|kts|scala|groovy|clj|go|rb|ru|pl|php|lua|exs?|dll|csproj)"
 )
 _BUILD_FILES = frozenset({"Cargo.toml", "pom.xml", "build.gradle", "pyproject.toml", "Makefile"})
 _INCLUDE = re.compile(r"""(?im)^\W*(?:include|import)\w*[ \t:="']+([\w./-]+)""")
@@ -96,13 +98,18 @@ def locate_files(
     """
     located: list[str] = []
     awaits_script = False
+    program = next((at for at, word in enumerate(words) if not _LAUNCHER_WORD.fullmatch(word)), 0)
     for at, word in enumerate(words):
         path = (folder / word).absolute()  # Links stay, because a virtual environment's interpreter is one.
         if Path(word).is_absolute() or not is_file(path):
             located.append(word)
-            awaits_script &= not _CODE_SUFFIX.fullmatch(path.suffix)
+            awaits_script &= word not in ("-m", "--") and not _CODE_SUFFIX.fullmatch(path.suffix)
         else:
-            is_run = at == 0 or ((awaits_script or not sets_up) and _is_code(path))
+            is_script = (
+                awaits_script and at == program + 1 and not is_file(folder / Path(words[program]).name)
+            )
+            may_run = (awaits_script or not sets_up) and not _OUTPUT_OPTION.fullmatch(words[at - 1])
+            is_run = at in (0, program) or is_script or (may_run and _is_code(path))
             located.append(str(path) if is_run else place_copy(word))
             awaits_script = False
         awaits_script |= _INTERPRETER.fullmatch(Path(word).name) is not None

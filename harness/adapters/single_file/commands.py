@@ -58,7 +58,8 @@ def resolve_command(
     command that names that directory may need it empty or copy into it, and gets its copies `aside`.
     """
     data = Path(node.data)
-    names_data = any(node.data in word or word in (".", "./") for word in words)
+    told = (*words, *expand_environment(adapter, node).values())
+    names_data = any(node.data in word or word in (".", "./") for word in told)
     copies = {}
 
     def place_copy(word: str) -> str:

@@ -11,7 +11,7 @@ from chaos_harness.harness.adapters.single_file.commands import prepare_command
 from chaos_harness.harness.adapters.single_file.copies import remove_copies
 from chaos_harness.harness.adapters.single_file.node_info import StartingNode
 from chaos_harness.harness.drivers import command as drivers
-from chaos_harness.harness.files.commands import split_words
+from chaos_harness.harness.files.commands import locate_files, split_words
 
 FILES = {
     "a.conf": "include b.conf\n",
@@ -120,3 +120,26 @@ def test_released_uses_of_the_dollar_sign_keep_their_meaning(run):
 def test_variable_that_would_not_expand(run, word, error):
     with pytest.raises(UserError, match=error):
         run("true", f"echo {word}")
+
+
+@pytest.mark.parametrize(
+    ("command", "sets_up", "is_copied"),
+    [
+        ("server --write-config a.sh", False, True),
+        ("server --role node db", False, True),
+        ("python3 -m generate a.sh", True, True),
+        ("cargo run -- init a.sh", True, True),
+        ("timeout 9 rm a.sh", True, True),
+        ("env A=1 timeout 9 ./a.sh", True, False),
+        ("python3 db", False, False),
+    ],
+)
+def test_only_code_that_runs_stays_in_place(project, command, sets_up, is_copied):
+    assert (
+        "COPY" in locate_files(command.split(), project, lambda word: "COPY", sets_up=sets_up)
+    ) == is_copied
+
+
+@pytest.mark.parametrize("shell", ["bash --norc", "bash -o errexit", "bash -euo pipefail"])
+def test_shell_with_options_gets_its_variables(shell):
+    assert split_words(f'{shell} -c "a $PATH"')[-1] == "a $PATH"
