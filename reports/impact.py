@@ -54,7 +54,8 @@ def describe_loss(loss: Loss | None) -> str:
     seconds = f"{loss.longest_s:.1f} s of writes" if (loss.longest_s or 0) >= 0.1 else ""
     if loss.largest < loss.writes:
         seconds = f"up to {' or '.join(filter(None, (f'{loss.largest:,}', seconds)))} in one fault"
-    return f"{format_count(loss.writes, 'write')} lost" + (f" ({seconds})" if seconds else "")
+    bound = "at least " if loss.is_lower_bound else ""
+    return f"{bound}{format_count(loss.writes, 'write')} lost" + (f" ({seconds})" if seconds else "")
 
 
 def describe_impact(impact: Impact) -> str:

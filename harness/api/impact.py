@@ -70,6 +70,8 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True):
     longest_s: float | None = 0.0
     """The most seconds of writes that one fault lost, or None if the times of the writes are unknown."""
     groups: tuple[LostWrites, ...] = ()
+    is_lower_bound: bool = False
+    """True if the final reads did not finish, so that more writes may be lost."""
 
 
 class Latency(msgspec.Struct, frozen=True, kw_only=True):

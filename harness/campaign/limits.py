@@ -72,12 +72,14 @@ class Limit(NamedTuple):
                 return LimitCheck(
                     Verdict.UNKNOWN, f"the {title} was not measured with seed {other}: {reading.doubt}", other
                 )
-        if worst.is_unfinished:
-            return LimitCheck(
-                Verdict.UNKNOWN,
-                f"{found} with seed {seed}, and the workload ended first: raise the time limit",
-                seed,
-            )
+        for other, reading in readings:
+            if reading.is_unfinished:
+                return LimitCheck(
+                    Verdict.UNKNOWN,
+                    f"{title} at least {self._format(reading.value)} with seed {other}, "
+                    "and the workload ended first: raise the time limit",
+                    other,
+                )
         return LimitCheck(Verdict.VALID, f"{found} (limit {limit})")
 
     def _read(self, impact: Impact | None) -> _Reading:
@@ -93,11 +95,12 @@ class Limit(NamedTuple):
                 doubt if found.longest_s + found.unobserved_s > self.most else "",
                 _measure_unfinished_s(found) >= found.longest_s > 0,
             )
+        doubt = "not all writes were read back" if found.is_lower_bound else ""
         if not self.in_seconds:
-            return _Reading(found.largest)
+            return _Reading(found.largest, doubt)
         if found.longest_s is None:
             return _Reading(doubt="the times of the lost writes are unknown, so limit their number instead")
-        return _Reading(found.longest_s)
+        return _Reading(found.longest_s, doubt)
 
     def _format(self, value: float) -> str:
         if not self.in_seconds:

@@ -46,10 +46,21 @@ def measure_loss(
     if not total:
         return _find_doubt(results, is_read_back=is_read_back) or Loss()
     if total > lost.total():
-        return Loss(writes=total, largest=total, longest_s=None)
+        return Loss(writes=total, largest=total, longest_s=None, is_lower_bound=not is_read_back)
     interval = (service.end_s - service.start_s) * SECOND / len(acknowledged)
     times = sorted(acknowledged[index] for index in lost.elements())
-    return _assign_to_faults(_group(times, max(SECOND, MAX_GAP_WRITES * interval)), service)
+    faults = Spans((int(each.start_s * SECOND), int(each.end_s * SECOND)) for each in service.faults)
+    groups = _group(times, max(SECOND, MAX_GAP_WRITES * interval), faults)
+    by_fault = _assign_to_faults(groups, faults)
+    # A single write spans no time, but stands for the usual time between two writes.
+    seconds = (sum(max(group.seconds, interval / SECOND) for group in each) for each in by_fault)
+    return Loss(
+        writes=total,
+        largest=max(sum(group.writes for group in each) for each in by_fault),
+        longest_s=round(max(seconds), 3),
+        groups=tuple(groups),
+        is_lower_bound=not is_read_back,
+    )
 
 
 def _index_writes(history: History, kinds: Mapping[str, str]) -> dict[int, int]:
@@ -63,28 +74,24 @@ def _index_writes(history: History, kinds: Mapping[str, str]) -> dict[int, int]:
     }
 
 
-def _group(times: list[int], max_gap: float) -> list[LostWrites]:
+def _group(times: list[int], max_gap: float, faults: Spans) -> list[LostWrites]:
     groups: list[list[int]] = []
     for time in times:
-        if not groups or time - groups[-1][-1] > max_gap:
+        first, last = (groups[-1][0], groups[-1][-1]) if groups else (time, time)
+        is_next_fault = faults.overlaps(time, time) and faults.count_ended(time) > faults.count_ended(first)
+        if not groups or time - last > max_gap or is_next_fault:
             groups.append([])
         groups[-1].append(time)
     return [LostWrites(to_seconds(group[0]), to_seconds(group[-1]), len(group)) for group in groups]
 
 
-def _assign_to_faults(groups: list[LostWrites], service: Impact) -> Loss:
-    """Assign each group to the fault that was active then, or else to the next. Overlapping ones merge."""
-    faults = Spans((int(each.start_s * SECOND), int(each.end_s * SECOND)) for each in service.faults)
+def _assign_to_faults(groups: list[LostWrites], faults: Spans) -> list[list[LostWrites]]:
+    """Assign each group to the fault that was active then, or else to the next."""
     by_fault: dict[int, list[LostWrites]] = {}
     for group in groups:
         middle = int((group.start_s + group.end_s) / 2 * SECOND)
         by_fault.setdefault(min(faults.count_ended(middle), len(faults) - 1), []).append(group)
-    return Loss(
-        writes=sum(group.writes for group in groups),
-        largest=max(sum(group.writes for group in each) for each in by_fault.values()),
-        longest_s=round(max(sum(group.seconds for group in each) for each in by_fault.values()), 3),
-        groups=tuple(groups),
-    )
+    return list(by_fault.values())
 
 
 def _find_doubt(results: Sequence[Result], *, is_read_back: bool) -> str:

@@ -95,6 +95,7 @@ class Stream:
 
     def __init__(self, requests: Sequence[Request], frame: Frame) -> None:
         self._requests = sorted(requests, key=attrgetter("start"))
+        self._starts = [request.start for request in self._requests]
         self._frame = frame
         self._first_fault = frame.first_fault
         overlaps = frame.faults.overlaps
@@ -147,10 +148,11 @@ class Stream:
                 continue
             start, end = min(span.start for span in evidence), max(span.end for span in evidence)
             # A client that cannot connect records nothing.
-            is_silent = resumed - end > max(self._limit, IDLE_FACTOR * interval)
+            sent = bisect_left(self._starts, (end + resumed) // 2) - bisect_left(self._starts, end)
+            is_silent = sent <= frame.clients and resumed - end > max(self._limit, IDLE_FACTOR * interval)
             if is_silent or resumed - end < MIN_OUTAGE:
                 end = resumed
-            has_collapsed = resumed == frame.end and len(failed) >= MIN_REJECTIONS
+            has_collapsed = resumed == frame.end and len(unusual) >= MIN_FAILURES
             if not has_collapsed:
                 start = max(start, self._first_fault)
             if end - start >= self._limit:
@@ -158,7 +160,7 @@ class Stream:
 
     def find_partial(self, down: Spans) -> Iterator[Span]:
         """Yield the periods outside `down` in which many requests failed, or many clients were blocked."""
-        starts = [request.start for request in self._requests]
+        starts = self._starts
         for cluster in self._find_clusters():
             start, end = max(cluster.start, self._first_fault), min(cluster.end, self._frame.end)
             rest = Spans(down.list_gaps(start, end))

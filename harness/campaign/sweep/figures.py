@@ -98,7 +98,15 @@ def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
         return Figure(kind, unit, 1, value, value, value, **details)
 
     if loss := impact.loss:
-        yield LOST, single("loss", "", loss.writes, largest=loss.largest, longest_s=loss.longest_s)
+        lost = single(
+            "loss",
+            "",
+            loss.writes,
+            largest=loss.largest,
+            longest_s=loss.longest_s,
+            at_least=loss.is_lower_bound,
+        )
+        yield LOST, lost
     for name, outage in ((WRITE_OUTAGE, impact.writes), (READ_OUTAGE, impact.reads)):
         if outage is None:
             continue

@@ -44,12 +44,18 @@ LOSS = Loss(writes=30, largest=20, longest_s=1.5)
         ({"max_loss": "0s"}, measure(loss=Loss(writes=1, largest=1)), "invalid"),
         ({"max_loss": "2s"}, measure(loss=Loss(writes=1, largest=1, longest_s=None)), "unknown"),
         ({"max_loss": 20}, measure(), "unknown"),
+        ({"max_loss": 20}, measure(loss=Loss(writes=1, largest=1, is_lower_bound=True)), "unknown"),
         ({"max_loss": 20, "max_outage": 1}, measure(writes=TWICE), "invalid"),
     ],
 )
 def test_the_worst_run_decides(limits, result, verdict):
     checked = check_limits(measure(loss=Loss(), writes=Outage(), reads=Outage()), result, **limits)
     assert (checked.verdict, bool(checked)) == (verdict, verdict == "valid")
+
+
+def test_a_longer_outage_of_another_run_does_not_hide_an_unfinished_one():
+    finished = measure(writes=Outage(4, 4, (Period(1, 5),)))
+    assert check_limits(finished, measure(writes=UNFINISHED), max_outage=5).verdict == "unknown"
 
 
 def test_an_unshown_hazard_fails_on_request_unless_it_is_allowed():

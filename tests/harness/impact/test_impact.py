@@ -214,3 +214,34 @@ def test_no_loss_needs_evidence(checker, verdict, names, is_read_back, is_measur
     )
     loss = measure_loss(history, [result], measure_service(history), is_read_back=is_read_back)
     assert loss.writes == 0 if is_measured else isinstance(loss, str)
+
+
+def lose(numbers, faults, **options):
+    history = build((e for n in range(300) for e in call(0, "add", n / 10, n / 10 + 0.01)), faults)
+    lost = tuple(history.operations[n].invoke.index for n in numbers)
+    anomaly = Anomaly(name="lost-write", summary="", ops=(), affected=len(lost), writes=lost)
+    result = Result(checker="set", verdict=Verdict.INVALID, anomalies=(anomaly,))
+    return measure_loss(history, [result], measure_service(history), **options)
+
+
+def test_faults_in_close_succession_have_their_own_losses():
+    assert lose((*range(40, 90), *range(97, 150)), ((4, 9), (9.7, 15))).largest == 53
+
+
+def test_scattered_losses_add_up():
+    assert lose(range(50, 250, 20), ((4, 26),)).longest_s == pytest.approx(1, abs=0.05)
+
+
+def test_loss_without_all_final_reads_is_a_lower_bound():
+    assert describe_loss(lose([50, 51], (), is_read_back=False)).startswith("at least 2 writes lost")
+
+
+def test_server_that_hangs_without_a_fault_has_an_outage():
+    timeout = {"outcome": "info", "error": "timeout"}
+    events = load(lambda now, *_: {**timeout, "end": now + 10} if now > 10 else None)
+    assert measure(events, ()).writes.total_s == pytest.approx(20, abs=0.2)
+
+
+def test_shard_that_is_no_longer_used_is_not_down():
+    events = load(lambda now, *_: {"shard": 1 if now < 10 else 2})
+    assert measure([*events, *call(9, "write", 11, 11.1, **REFUSED, shard=1)]).writes.total_s == 0
