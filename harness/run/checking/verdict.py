@@ -18,7 +18,7 @@ import msgspec
 from ...api import registry
 from ...api.checker import CheckContext, Checker
 from ...api.errors import UserError
-from ...api.failures import FAILED_RECOVERY, STALL, Failure, has_accepted_end
+from ...api.failures import FAILED_RECOVERY, IMPOSSIBLE_REPLY, STALL, Failure, has_accepted_end
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
 from ...api.hazards import UnshownHazard
@@ -207,17 +207,20 @@ def compute_verdict(
     if unproven := list_timed_anomalies(results) if context.is_overloaded else ():
         results = [doubt_timed_anomalies(result) for result in results]
     results = drop_symptoms_across(results)
-    if any(result.verdict is Verdict.INVALID for result in results):
+    has_anomaly = any(result.verdict is Verdict.INVALID for result in results)
+    if signs:
+        results = sign_results(results, context.workload, history, accepted)
+    if has_anomaly:
+        # An accepted anomaly must not let a wrong reply pass the gate with it.
+        is_waived = all(result.verdict is not Verdict.INVALID for result in results)
         # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
         excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"
         failures = [
             msgspec.structs.replace(each, excuse=each.excuse or excuse)
-            if context.bugs or each.may_be_symptom
+            if context.bugs or (each.may_be_symptom and not (is_waived and each.kind == IMPOSSIBLE_REPLY))
             else each
             for each in failures
         ]
-    if signs:
-        results = sign_results(results, context.workload, history, accepted)
     results = add_failures(results, failures, history, accepted)
     # An accepted failure must not block a gate by cutting the run short.
     if has_accepted_end(failures, accepted):

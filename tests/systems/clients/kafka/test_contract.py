@@ -10,7 +10,11 @@ from aiokafka.record.memory_records import MemoryRecords
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.capabilities import TopicPartition
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.failures import IMPOSSIBLE_REPLY, Failure
+from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.broker.groups.deletion import GroupDeletion
 from chaos_harness.systems.clients.kafka import negotiation
@@ -220,3 +224,15 @@ def test_the_checks_add_nothing_to_the_history_or_the_coverage():
     checked, plain = run(), run(settings={"final.contract": False})
     assert (checked.history_digest, checked.situations) == (plain.history_digest, plain.situations)
     assert checked.steps.keys() == plain.steps.keys()
+
+
+@pytest.mark.parametrize(
+    ("accepted", "name"), [((), "counter-under"), (("counter-under:counter",), IMPOSSIBLE_REPLY)]
+)
+def test_an_accepted_anomaly_does_not_excuse_a_failed_check(accepted, name):
+    histories = Path(__file__).parents[3] / "checkers/histories/counter"
+    history = read_history(histories / "counter-under--an-acknowledged-increment-is-missing.invalid.jsonl")
+    failure = Failure(kind=IMPOSSIBLE_REPLY, node="", time=0, summary="a check failed", may_be_symptom=True)
+    options = {"scheduled": None, "failures": [failure], "accepted": accepted, "signs": True}
+    result = compute_verdict(history, CheckContext(workload="counter"), ["counter"], **options)
+    assert [each.name for each in result.anomalies] == [name]
