@@ -178,16 +178,16 @@ class _Register:
             (x.generation, _get_start(x), x) for x in self._acknowledged if x.generation >= 0
         )
         has_faults = self._seen is None or bool(self._seen.history.faults)
-        floor = min((each.offset for each in self._rewinds), default=math.inf)
+
+        def outlives(write: Write, newer: Write | Fetch) -> bool:
+            # A commit that timed out can be in the log, and show only once another coordinator has loaded it.
+            may_be_hidden = has_faults and isinstance(newer, Fetch) and not write.is_acknowledged
+            is_fenced = has_generations and not may_be_hidden and _fences(newer, write)
+            return not is_fenced and _get_deadline(write) >= _get_start(newer)
 
         def replaces(newer: Write | Fetch, source: Write, offset: int) -> bool:
-            # A commit that timed out can be in the log, and show only once another coordinator has loaded it.
-            may_be_hidden = has_faults and isinstance(newer, Fetch) and not source.is_acknowledged
-            return (
-                _get_deadline(source) < _get_start(newer)
-                or (has_generations and not may_be_hidden and _fences(newer, source))
-                or offset < min(newer.offset or 0, floor)
-            )
+            rewinds = (each.offset <= offset and outlives(each, newer) for each in self._rewinds)
+            return not outlives(source, newer) or (offset < (newer.offset or 0) and not any(rewinds))
 
         for fetch, sources in checked:
             earlier = [each.before(_get_start(fetch)) for each in newest]

@@ -42,6 +42,7 @@ from .poll_order import find_disordered_batches, find_position_jumps
 from .retention import Retention, get_lifetime_ms
 from .send_order import find_reordered_sends
 from .start_positions import starts_at_zero
+from .step_order import find_impossible_order
 from .undelivered import Standstill, describe_withheld_records, find_standstills, spans
 from .unreadable import find_unreadable_records
 from .version_order import include_expired, values_by_offset
@@ -60,6 +61,7 @@ ANOMALIES: Mapping[str, str] = {
         "nonmonotonic-end-offset",
         "unstable-read",
         "unfenced-commit",
+        "impossible-order",
         "lso-stuck",
         "unreadable-record",
         "consumer-stuck",
@@ -77,6 +79,19 @@ _COMPACTED = ("lost-write", "vanished-read", "poll-skip", "int-poll-skip", "unse
 """Anomalies that compaction mimics if record keys are unknown. The `compaction` checker verifies compacted
 topics.
 """
+_ORDERED_STEPS = {
+    "acks": "all",
+    EXACT_OFFSETS.name: "all",
+    "eos.producer": "transactional",
+    "eos.transactional.id": "shared",
+}
+_STABLE_OFFSETS = {
+    "client": "aiokafka",
+    "isolation.level": "read_committed",
+    "eos.offsets": "transaction",
+    "eos.assignment": "manual",
+    "eos.rewind": True,
+}
 
 
 class LogChecker(Checker):
@@ -122,6 +137,8 @@ class LogChecker(Checker):
         violations += _check_real_time_order(seen, context)
         if not is_compacted:
             violations += find_reads_removed_early(seen, Retention(history, context.config, seen))
+        if not violations and not findings:
+            violations += _check_step_order(seen, context)
         if violations:
             anomalies += result_from_violations(
                 "", history, context, violations, doubt=None, measures={}
@@ -210,6 +227,16 @@ def _check_real_time_order(seen: Observations, context: CheckContext) -> list[Vi
             has_exact_offsets=config.get(EXACT_OFFSETS.name, "all") == "all",
         )
     return found
+
+
+def _check_step_order(seen: Observations, context: CheckContext) -> list[Violation]:
+    def has_settings(wanted: Mapping[str, Any]) -> bool:
+        return all(context.config.get(name, value) == value for name, value in wanted.items())
+
+    # The order of the requests within an operation is known only for the bundled client.
+    if context.foreign or context.has_driver or not has_settings(_ORDERED_STEPS):
+        return []
+    return find_impossible_order(seen, has_stable_offsets=has_settings(_STABLE_OFFSETS))
 
 
 def find_inconclusive_reason(seen: Observations, findings: list[AnomalyInstance]) -> str | None:

@@ -55,6 +55,12 @@ def find_unfenced_commits(
             running = [x for x in running if get_end_index(x.last) > newer.created_at] + [newer]
 
 
+def get_transactional_id(seen: Observations, position: int) -> str:
+    invoke = seen.operations[position].invoke
+    default = invoke.extra.get("transactional_id", f"{'txn' if invoke.f == 'txn' else 'eos'}-{invoke.key}")
+    return str(seen.get_result_fields(position).get("transactional_id", default))
+
+
 def _report(name: str, one: _Producer, other: _Producer) -> Violation:
     zombie, successor = (one, other) if one.has_committed else (other, one)
     return Violation(
@@ -87,10 +93,9 @@ def _collect_producers(
         invoke = operation.invoke
         if operation.f not in ("txn", "transfer") or "claim" not in invoke.extra:
             continue
-        fields = {**invoke.extra, **seen.get_result_fields(position)}
-        name = fields.get("transactional_id", f"{'txn' if operation.f == 'txn' else 'eos'}-{invoke.key}")
+        name = get_transactional_id(seen, position)
         new = _Producer(invoke.index, operation, operation, held_until={_HISTORY: invoke.index})
-        producer = producers.setdefault(name, {}).setdefault((operation.process, fields["claim"]), new)
+        producer = producers.setdefault(name, {}).setdefault((operation.process, invoke.extra["claim"]), new)
         records = written.get(position, [])
         # A library may end a transaction without writes locally.
         has_committed = position in written and seen.has_committed(position)

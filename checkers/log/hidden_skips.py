@@ -5,6 +5,7 @@ They are secondary anomalies, because a record that a pipeline skips is usually 
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -42,16 +43,27 @@ def find_hidden_skips(seen: Observations, config: Mapping[str, Any]) -> list[Ano
         partition, offsets = seen.partitions[jump.partition], known[jump.partition]
         offset = offsets[bisect_left(offsets, jump.offset) - 1]
         value = orders[jump.partition][offset]
-        if offset < partition.log_start or partition.final is None:
+        reader = readers[jump.ops[-1]]
+        if offset < _bound_log_start(seen, partition, reader):
             rows = partition.writers.get(value)
             if not rows or not trusts_clocks:
                 continue
             sent = seen.operations[partition.writes.operation[rows[0]]]
-            if retention.can_have_expired(sent, seen.operations[readers[jump.ops[-1]]]):
+            if retention.can_have_expired(sent, seen.operations[reader]):
                 continue
         detail = jump.detail | {"skipped": offset, "skipped_value": value, SECONDARY: True}
         found.append(msgspec.structs.replace(jump, detail=detail))
     return found
+
+
+def _bound_log_start(seen: Observations, partition: Partition, reader: int) -> float:
+    """Return the highest log start offset that the partition can have had during a poll."""
+    if partition.final is None:
+        return math.inf
+    first = partition.final.operations[0]
+    if seen.history_index_of_completion(reader) > seen.history_index_of_invocation(first):
+        return partition.log_start
+    return max(start for position, start in partition.begins if position <= first)
 
 
 def _list_records(partition: Partition) -> dict[int, Value]:

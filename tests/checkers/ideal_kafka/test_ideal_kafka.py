@@ -22,20 +22,14 @@ def test_a_correct_broker_is_legal(name):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    "first", [0, *(pytest.param(n, marks=pytest.mark.campaign) for n in range(8000, 8100, SAMPLE))]
+)
 @pytest.mark.parametrize("name", VARIANTS)
-def test_no_false_response_gets_a_wrong_verdict(name):
-    rows = [row for seed in range(SAMPLE) for row in compare(VARIANTS[name], seed)]
+def test_no_false_response_gets_a_wrong_verdict(name, first):
+    rows = [row for seed in range(SAMPLE) for row in compare(VARIANTS[name], first + seed)]
     assert [row for row in rows if is_wrong(*row[:2])] == []
     assert {("illegal", "invalid"), ("legal", "valid")} <= {row[:2] for row in rows}
-
-
-@pytest.mark.campaign
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", VARIANTS)
-def test_only_the_misses_in_the_manual_remain(name):
-    listed = {"eos": ["fencing"] * 3, "group": ["fetch-was-committed"], "age": ["no-skip"]}
-    rows = (row for seed in range(6000, 6100) for row in compare(VARIANTS[name], seed))
-    assert [kind for kind, verdict, _ in rows if is_wrong(kind, verdict)] == listed.get(name, [])
 
 
 @pytest.mark.parametrize(
