@@ -15,6 +15,8 @@ from .results import Anomaly, Result, Verdict
 
 SECONDARY = "secondary"
 """Key in `Anomaly.data` that is true for a secondary anomaly."""
+_OF_COORDINATION = frozenset({"unfenced-commit", "unstable-read", "phantom-offset"})
+"""Anomalies that the loss of records in another partition does not explain."""
 
 
 def drop_symptoms(anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
@@ -26,7 +28,10 @@ def drop_symptoms(anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
     kept = []
     for anomaly in anomalies:
         if anomaly.data.get(SECONDARY):
-            others = (*primary, *(each for each in secondary if each.name != anomaly.name))
+            others = (
+                *primary,
+                *(each for each in secondary if each.name != anomaly.name and not each.allowed),
+            )
             if any(_are_related(anomaly, other) for other in others):
                 continue
             secondary.append(anomaly)
@@ -48,12 +53,12 @@ def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
     return [trim(result) for result in results]
 
 
-def _are_related(one: Anomaly, other: Anomaly) -> bool:
-    return (
-        one.where == other.where
-        or not set(one.ops).isdisjoint(other.ops)
-        or not _list_causes(one).isdisjoint(_list_causes(other))
-    )
+def _are_related(symptom: Anomaly, other: Anomaly) -> bool:
+    if symptom.where == other.where or not set(symptom.ops).isdisjoint(other.ops):
+        return True
+    if symptom.name in _OF_COORDINATION and get_anomaly_definition(other.name).local:
+        return False
+    return not _list_causes(symptom).isdisjoint(_list_causes(other))
 
 
 def _list_causes(anomaly: Anomaly) -> set[str]:

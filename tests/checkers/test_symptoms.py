@@ -35,12 +35,22 @@ def load(name):
         ({"name": "lost-write"}, False),
         ({"name": "lost-write", "allowed": True}, True),
         ({"where": "t/0", "data": {SECONDARY: True}}, False),
+        ({"where": "t/0", "data": {SECONDARY: True}, "allowed": True}, True),
         ({"name": LOW_END.name, "data": {SECONDARY: True}}, True),
     ],
 )
 def test_only_a_related_violation_replaces_a_secondary_one(fields, is_kept):
     other = Anomaly(**{"name": "duplicate", "summary": "", "ops": (2,), "where": "t/1"} | fields)
     assert drop_symptoms([other, LOW_END]) == ((other, LOW_END) if is_kept else (other,))
+
+
+@pytest.mark.parametrize("name", ["unfenced-commit", "unstable-read", "phantom-offset"])
+def test_a_loss_elsewhere_does_not_hide_a_bug_of_a_coordinator(name):
+    found = (
+        Anomaly(name="lost-write", summary="", ops=(2,), where="t/1"),
+        msgspec.structs.replace(LOW_END, name=name),
+    )
+    assert drop_symptoms(found) == found
 
 
 def test_the_violation_may_be_that_of_another_checker():
