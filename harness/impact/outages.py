@@ -33,8 +33,8 @@ MIN_FAILED_SHARE = 0.05
 """The share of the requests, or of the clients' time, that repeated failures take in a partial outage."""
 MIN_BLOCKED_SHARE = 0.5
 """If this share of the clients is blocked, one request of each suffices."""
-MAX_MOVE_SHARE = 0.1
-"""Clients that change their node more often than this follow the data, and have no choice."""
+MAX_MOVE_SHARE = 1 / 3
+"""A client that follows the keys to two or more shards changes its node for at least every other request."""
 RECOVERY_REQUESTS = 5
 """A partial outage is over after this many successes in a row, if they span a second."""
 _DETAILS = re.compile(r"\d+")
@@ -56,6 +56,7 @@ class Request(msgspec.Struct, gc=False):
     """True for a poll that returned no record, and so proves nothing."""
     process: Process = 0
     node: object = None
+    key: object = None
 
 
 class Frame(NamedTuple):
@@ -201,10 +202,15 @@ class Stream:
         return clusters
 
     def _can_choose_nodes(self) -> bool:
-        """Return True if each client stayed with one node before the first fault, whatever the key."""
+        """Return True if the key did not decide which node served a request before the first fault."""
         nodes: dict[Process, object] = {}
+        owners: dict[str, object] = {}
         moves = repeats = 0
         for request in takewhile(lambda each: each.start < self._first_fault, self._requests):
+            if request.error is not None:
+                continue
+            if request.key is not None and owners.setdefault(str(request.key), request.node) != request.node:
+                return True
             if request.process in nodes:
                 repeats += 1
                 moves += nodes[request.process] != request.node

@@ -54,6 +54,7 @@ def sort_traffic(operations: Iterable[Operation], frame: Frame, kinds: Mapping[s
             continue
         request = Request(invoke.f, _get_unit(operation), invoke.time, done.time if done else end)
         request.process, request.node = invoke.process, done.extra.get("node") if done else None
+        request.key = invoke.extra.get("cell", invoke.key)
         if done is None or done.type != "ok":
             request.error = str(done.error) if done else "unfinished"
             request.is_refused = operation.outcome == "fail"

@@ -24,6 +24,7 @@ KAFKA_BUG = dict(re.findall(r"```console\n\$ (.+isolated-coordinator.+)\n((?:.+\
 
 NEED_A_SERVER = (
     "chaos test --system etcd",
+    "chaos test --system examples/clusters/",
     "chaos test --system kafka",
     "chaos test --system klite.toml",
     "chaos test --on docker",

@@ -108,6 +108,14 @@ def test_failures_at_the_killed_node_do_not_count_if_any_node_serves(node, secon
     assert measure(load(respond)).writes.total_s == pytest.approx(seconds, abs=0.3)
 
 
+def test_clients_that_rotate_through_a_killed_node_see_no_outage():
+    def respond(now, _, rng):
+        node = rng.choice(["n1", "n2", "n3"])
+        return {"node": node, "key": rng.randrange(9), **(REFUSED if node == "n1" and 10 <= now < 20 else {})}
+
+    assert measure(load(respond)).writes.total_s == 0
+
+
 def test_conflicts_are_no_outage():
     def respond(now, _, rng):
         return {"outcome": "fail", "error": f"conflict with {now}"} if rng.random() < 0.4 else None
