@@ -91,6 +91,9 @@ def test_a_specification_keeps_its_defaults_when_it_is_stored_again(version, set
 @pytest.mark.long
 def test_every_former_default_names_a_setting():
     systems, workloads = (dict(registry.load_available(group)) for group in ("systems", "workloads"))
+    systems["adapter"] = registry.load(
+        "systems", str(Path(__file__).parents[2] / "examples/adapters/redis.toml")
+    )
     pairs = [(each, workloads["produce"]) for each in systems.values()]
     pairs += [(systems["broker"], each) for each in workloads.values()]
     declared = {setting.name for pair in pairs for setting in list_declared_settings(*pair)}
