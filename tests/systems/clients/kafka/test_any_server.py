@@ -33,7 +33,9 @@ def on_brokers(work):
         cluster = restrict_cluster(simulated.cluster, names)
         peers = {name: cluster.address(name, client=PROBE_HOST) for name in names}
         topology = replace(cluster.topology, subjects={"coordinator": ("t",)})
-        cluster.started_with = lambda name: SimpleNamespace(name=name, peers=peers, topology=topology)
+        cluster.started_with = lambda name: SimpleNamespace(
+            name=name, listen=peers[name], peers=peers, topology=topology
+        )
         return await simulated.on(PROBE_HOST, work(cluster, simulated))
 
     return simulate(scenario)
@@ -58,6 +60,15 @@ def limit_versions(monkeypatch, **highest):
 def test_old_versions_lack_only_fenced_offsets(monkeypatch):
     limit_versions(monkeypatch, Metadata=4, EndTxn=3, TxnOffsetCommit=2)
     assert find_errors() == ["", "", "", "ApiVersions does not list TxnOffsetCommit v3 (KIP-447)"]
+
+
+@pytest.mark.long
+def test_broker_without_stable_offsets_works_with_read_uncommitted(monkeypatch):
+    monkeypatch.setitem(API_KEYS, "ListOffsets", 2)
+    limit_versions(monkeypatch, ListOffsets=1)
+    [error] = find_errors()
+    assert "ListOffsets v2" in error
+    assert find_errors(CONFIG | {"isolation.level": "read_uncommitted"}) == ["", "", error]
 
 
 def reject(monkeypatch, name, code, versions=range(100)):
