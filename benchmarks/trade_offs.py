@@ -42,7 +42,7 @@ def list_quorum_runs() -> list[dict]:
             **system,
             "workload": "write-once",
             "settings": {reads: level, writes: "ONE"},
-            "faults": (away("kill", "one"),),
+            "faults": (away("kill", "one-of(all)"),),
         }
         for system, reads, writes in systems
         for level in ("ONE", "ALL")
