@@ -40,7 +40,7 @@ def list_quorum_runs() -> list[dict]:
     return [
         {
             **system,
-            "workload": "write-once",
+            "workload": "register",
             "settings": {reads: level, writes: "ONE"},
             "faults": (away("kill", "one-of(all)"),),
         }

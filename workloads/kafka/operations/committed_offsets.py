@@ -55,6 +55,8 @@ class CommittedOffsetQueries:
         self._last: Any = None
         self._ready_ms = 0.0
         self._agreed = False
+        self.shrunk_ms = 0.0
+        """When the results agreed. Idle clients sleep beyond that, which must not time out the phase."""
 
     def next(self, context: Context) -> Invocation | Wait | None:
         if self._agreed or self._left <= 0:
@@ -75,3 +77,5 @@ class CommittedOffsetQueries:
         if completion.type == "ok":
             self._agreed = completion.value == self._last
             self._last = completion.value
+            if self._agreed:
+                self.shrunk_ms = context.now_ms
