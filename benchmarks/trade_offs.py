@@ -56,7 +56,8 @@ QUESTIONS = {
         "unclean.leader.election.enable",
         (True, False),
         (away("pause", "one-of(followers(orders/0))", 2_000, 6_300), away("kill", "isr(orders/0)", 8_000)),
-        {"produce.partitions": 1, "min.insync.replicas": 1},
+        # Apache Kafka's brokers are its controllers here, so only one of the three may be down.
+        {"replication.factor": 2, "produce.partitions": 1, "min.insync.replicas": 1},
     ),
     "read-quorum": list_quorum_runs(),
 }

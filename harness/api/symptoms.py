@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from .anomalies import get_anomaly_definition
+from .anomalies import Severity, get_anomaly_definition
 from .results import Anomaly, Result, Verdict
 
 SECONDARY = "secondary"
@@ -56,7 +56,8 @@ def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
 def _are_related(symptom: Anomaly, other: Anomaly) -> bool:
     if symptom.where == other.where or not set(symptom.ops).isdisjoint(other.ops):
         return True
-    if symptom.name in _OF_COORDINATION and get_anomaly_definition(other.name).local:
+    row = get_anomaly_definition(other.name)
+    if symptom.name in _OF_COORDINATION and row.local and row.severity is Severity.LOST:
         return False
     return not _list_causes(symptom).isdisjoint(_list_causes(other))
 
