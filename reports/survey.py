@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from ..harness.api.formatting import shorten_path
 from ..harness.campaign.explore.search import Cell
-from .terminal import replace_control_characters
+from .advice import replace_control_characters
 
 
 def build_table(cells: Sequence[Cell]) -> list[list[str]]:

@@ -94,7 +94,7 @@ def _iter_pipeline_polls(seen: Observations, config: Mapping[str, Any]) -> Itera
         resumed = [
             (str(p), int(at)) for p, at in operation.completion.extra.get("resumed") or () if is_manual
         ]
-        polled = operation.value.get("inputs") if isinstance(operation.value, dict) else operation.value
+        polled: Any = operation.value.get("inputs") if isinstance(operation.value, dict) else operation.value
         inputs = [(str(p), int(at), to_hashable(value)) for p, at, value in polled or ()]
         if operation.outcome != "fail":
             yield Poll(position, resumed, inputs, anywhere=has_moved)

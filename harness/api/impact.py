@@ -1,4 +1,4 @@
-"""What a run lost and what it cost: loss, outages and latency.
+"""The records of a run's loss, outages and latency.
 
 `harness/impact/` derives these records from a history. A value that could not be measured is None, never 0.
 Times are in seconds since the start of the run.

@@ -154,7 +154,7 @@ class FixSearch:
         if not (fix.required and fix.advice and stops):
             return fix
         guarded = [row.failure for row in fix.rows if row.failure in tolerated and not row.loses_data]
-        candidates = (fix.change | each for each in self._subject.list_alternatives(fix.change))
+        candidates = ({**fix.change, **each} for each in self._subject.list_alternatives(fix.change))
         other = next(filter(None, (self._try_alternative(each, guarded, stops) for each in candidates)), None)
         advice = None
         if other and other.advice:
