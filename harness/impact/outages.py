@@ -94,7 +94,9 @@ class _Cluster:
 class Stream:
     """Requests of one kind, with what is usual for them outside faults."""
 
-    def __init__(self, requests: Sequence[Request], frame: Frame) -> None:
+    def __init__(self, requests: Sequence[Request], frame: Frame, others: Iterable[Request] = ()) -> None:
+        # A client that is blocked in a request of another kind is silent too.
+        self._busy = Spans((r.start, r.end) for r in others if r.end - r.start >= MIN_OUTAGE)
         self._requests = sorted(requests, key=attrgetter("start"))
         self._starts = [request.start for request in self._requests]
         self._frame = frame
@@ -151,6 +153,8 @@ class Stream:
             # A client that cannot connect records nothing.
             sent = bisect_left(self._starts, (end + resumed) // 2) - bisect_left(self._starts, end)
             is_silent = sent <= frame.clients and resumed - end > max(self._limit, IDLE_FACTOR * interval)
+            middle = (end + resumed) // 2
+            is_silent = is_silent and not self._busy.overlaps(middle, middle)
             if is_silent or resumed - end < MIN_OUTAGE:
                 end = resumed
             has_collapsed = resumed == frame.end and len(unusual) >= MIN_FAILURES

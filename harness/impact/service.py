@@ -78,9 +78,9 @@ def measure_service(
     traffic = sort_traffic(history.operations, frame, kinds)
     traffic.disruptions += [span for kind, _, span in faults if kind == AWAY]
 
-    writes = _Side("write", frame, traffic.writes)
+    writes = _Side("write", frame, traffic.writes, traffic.reads)
     writes.drop_planned(Spans(traffic.disruptions))
-    reads = _Side("read", frame, traffic.reads)
+    reads = _Side("read", frame, traffic.reads, traffic.writes)
     if slow_consumers:
         reads.obstacle = "the consumers are slow on purpose"
         traffic.transits = [Transit(each.span) for each in traffic.transits]
@@ -133,11 +133,11 @@ def _find_stopped(history: History) -> dict[str, Spans]:
 class _Side:
     """The evidence about the reads, or about the writes."""
 
-    def __init__(self, noun: str, frame: Frame, requests: list[Request]) -> None:
+    def __init__(self, noun: str, frame: Frame, requests: list[Request], others: list[Request]) -> None:
         self._noun = noun
         self._frame = frame
         self._requests = list(requests)
-        self._stream = Stream(requests, frame)
+        self._stream = Stream(requests, frame, others)
         self._waits = list(self._stream.find_waits())
         self.obstacle = ""
 

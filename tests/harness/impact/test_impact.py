@@ -253,3 +253,9 @@ def test_server_that_hangs_without_a_fault_has_an_outage():
 def test_shard_that_is_no_longer_used_is_not_down():
     events = load(lambda now, *_: {"shard": 1 if now < 10 else 2})
     assert measure([*events, *call(9, "write", 11, 11.1, **REFUSED, shard=1)]).writes.total_s == 0
+
+
+def test_clients_that_wait_in_reads_prove_no_write_outage():
+    events = load(lambda now, *_: {"f": "read", "end": 16} if 11 < now < 16 else None)
+    impact = measure([*events, *call(9, "write", 11.3, 11.4, **REFUSED)])
+    assert impact.writes is None
