@@ -13,13 +13,14 @@ def build_table(cells: Sequence[Cell]) -> list[list[str]]:
     """Return the heading, and a row for each workload."""
     faults = list(dict.fromkeys(each.fault for each in cells))
     rows: dict[str, dict[str, str]] = {}
-    for cell in cells:
+    for cell in (each for each in cells if not each.is_trial):
         rows.setdefault(cell.workload, dict.fromkeys(faults, "not run"))[cell.fault] = cell.status
     return [["workload", *faults], *([name, *row.values()] for name, row in rows.items())]
 
 
 def list_notes(cells: Sequence[Cell]) -> Iterator[str]:
-    """Yield the reasons why runs have no verdict."""
+    """Yield the options that provoke failures, and the reasons why runs have no verdict."""
+    yield from (f"{each.workload}: {each.trigger}" for each in cells if each.trigger)
     for cell in (each for each in cells if each.reason):
         what = f"{cell.workload} cannot run" if cell.status == "not run" else f"{cell.workload}, {cell.fault}"
         place = f" ({shorten_path(cell.folder)})" if cell.folder else ""

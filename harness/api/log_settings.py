@@ -24,17 +24,20 @@ PADDING = Scope("workload")(
     "The most bytes that are added to the value of a record. The history omits them",
     minimum=0,
     maximum=500_000,
+    off=0,
 )
 VARIED_FETCHES = Scope("workload")(
     "fetch.varied.limits",
     False,
     "Lower the size limits of most fetches at random, down to one byte. The final reads keep the full limits",
+    off=False,
 )
 NEW_TOPIC_INTERVAL = Scope("workload")(
     "new.topic.interval.ms",
     0,
     "The pause after which the workload creates another topic and writes to it. 0 creates none",
     minimum=0,
+    off=0,
 )
 FINAL_SENTINEL = Scope("workload")(
     "final.sentinel",
@@ -45,9 +48,10 @@ RECORD_FIELDS = Scope("workload")(
     "record.fields",
     True,
     "Send keys, headers and commit metadata, and verify them and the timestamps on reading. Drivers do not",
+    off=False,
 )
 COMPRESSION = Scope("workload")(
-    "record.compression", True, "Compress one batch in eight with gzip. Drivers do not"
+    "record.compression", True, "Compress one batch in eight with gzip. Drivers do not", off=False
 )
 BEYOND_END = Scope("workload")(
     "final.beyond.end",
@@ -58,6 +62,7 @@ FINAL_CONTRACT = Scope("workload")(
     "final.contract",
     True,
     "After the final reads, check the search by time, deletions, and requests that must be rejected",
+    off=False,
 )
 CONTRACT_SETTINGS = (RECORD_FIELDS, COMPRESSION, FINAL_CONTRACT)
 VISIBILITY_DELAY = Scope("harness")(
@@ -72,4 +77,5 @@ EXACT_OFFSETS = Scope("harness")(
     "all",
     "The sends whose acknowledgement has the record's final offset. The offsets of the others are ignored",
     choices=("all", "non-transactional", "none"),
+    off="none",
 )

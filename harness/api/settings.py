@@ -40,6 +40,8 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     """The values that `any` chooses from. Each value must preserve all guarantees of the default."""
     synonyms: tuple[tuple[str, str], ...] = ()
     """Pairs of another spelling that the system accepts, and the choice that it stands for."""
+    off: Value | None = None
+    """The value that turns off an optional behaviour of a workload, which a search uses to avoid a bug."""
 
     @property
     def kind(self) -> Kind:
@@ -127,6 +129,7 @@ class Scope(msgspec.Struct, frozen=True):
         maximum: float | None = None,
         varies: tuple[Value, ...] = (),
         synonyms: Mapping[str, str] | None = None,
+        off: Value | None = None,
     ) -> Setting:
         return Setting(
             name=name,
@@ -138,6 +141,7 @@ class Scope(msgspec.Struct, frozen=True):
             maximum=maximum,
             varies=varies,
             synonyms=tuple((synonyms or {}).items()),
+            off=off,
         )
 
 

@@ -67,6 +67,7 @@ class Produce(OneTopic, ReadsLogBack):
             minimum=0,
             maximum=1_000,
             varies=(1, 3, 10),
+            off=1,
         ),
         CRASH_PROBABILITY,
         PADDING,

@@ -75,7 +75,7 @@ STEPS = ("begun", "done", "committed")
 
 
 def _make_probability_setting(name: str, default: float, doc: str) -> Setting:
-    return workload(name, default, doc, minimum=0, maximum=1)
+    return workload(name, default, doc, minimum=0, maximum=1, off=0)
 
 
 class Txn(ReadsLogBack):

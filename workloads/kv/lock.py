@@ -53,6 +53,7 @@ class LockWorkload(Workload):
             "Fraction of lock holders that keep using the lock after their lease has expired",
             minimum=0.0,
             maximum=1.0,
+            off=0,
         ),
         workload(
             "lock.abandoned.share",
@@ -60,6 +61,7 @@ class LockWorkload(Workload):
             "Fraction of lock holders that crash without releasing the lock",
             minimum=0.0,
             maximum=1.0,
+            off=0,
         ),
     )
     checkers: tuple[str, ...] = ("lock", "availability")

@@ -46,6 +46,7 @@ class Register(Workload):
             "Fraction of operations that are compare-and-sets, if the system supports them",
             minimum=0.0,
             maximum=1.0,
+            off=0,
         ),
         REREADS,
         WITNESS_SHARE,

@@ -41,7 +41,7 @@ FINAL_TIMEOUT_MS = 30_000
 
 
 def _declare_share(name: str, default: float, doc: str) -> Setting:
-    return workload(name, default, doc, minimum=0.0, maximum=1.0)
+    return workload(name, default, doc, minimum=0.0, maximum=1.0, off=0)
 
 
 class WatchWorkload(Workload):

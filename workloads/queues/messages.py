@@ -70,6 +70,7 @@ class MessagesWorkload(Workload):
             "Fraction of messages whose receiver crashes before it acknowledges them",
             minimum=0.0,
             maximum=1.0,
+            off=0,
         ),
         workload(
             "messages.redelivery.ms",

@@ -10,7 +10,7 @@ from typing import Literal
 import msgspec
 
 from ...api.schedule import Schedule
-from ...api.settings import ANY
+from ...api.settings import ANY, Value
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
 from ...run.stored.reproduction import Reproduction
@@ -52,13 +52,25 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     search: str = ""
     workload: str
     fault: str
-    status: Literal["passed", "failed", "unknown", "not run"] = "not run"
+    status: Literal["passed", "accepted", "failed", "unknown", "not run"] = "not run"
     reason: str = ""
     findings: dict[str, Finding] = {}
     """The findings by signature."""
     folder: str = ""
     command: str = ""
     unrecovered: bool = False
+    accepted: list[str] = []
+    """The signatures of the anomalies that `--accept` has allowed."""
+    without: dict[str, Value] = {}
+    """The settings that turn off options of the workload in this run."""
+    is_trial: bool = False
+    """True if the run repeats a failure with fewer options. It has no place in the table."""
+    trigger: str = ""
+    """Names the options that provoke the failure, with the evidence."""
+
+    @property
+    def signatures(self) -> frozenset[str]:
+        return frozenset((*self.findings, *self.accepted))
 
 
 class Exploration(msgspec.Struct, kw_only=True):

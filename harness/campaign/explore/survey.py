@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +14,7 @@ from ...api import registry
 from ...api.errors import UserError
 from ...api.results import Blame, Verdict
 from ...api.schedule import Fault, Schedule
-from ...api.settings import ANY
+from ...api.settings import ANY, Value, format_setting_value
 from ...api.spec import Spec
 from ...run.checking.signatures import covers, get_signature
 from ...run.execution.execute import execute_spec
@@ -29,11 +29,13 @@ from .enumeration.repertoire import find_repertoire
 from .journal import open_journal
 from .loop import SearchLoop, Task
 from .search import Cell, Exploration
+from .triggers import Options, choose_step, describe_trigger, list_options
 from .workers import open_job_executor
 
 BUDGET_SHARE = 0.5
 """No short run starts after this share of the budget, so that the deeper search has the rest."""
 NEMESES = ("kill", "partition", "lost-responses", "pause", "power")
+CALM = "none"
 CALM_MS = 5_000
 FAULTS_MS = 10_000
 REFUSAL_MS = 12_000
@@ -58,11 +60,17 @@ def run_job(job: Job) -> Cell:
     findings: dict[str, Finding] = {}
     for anomaly in (each for each in result.anomalies if each.blame is not Blame.HARNESS):
         findings.setdefault(get_signature(anomaly), group_anomalies_by_name([anomaly])[0])
+    allowed = (anomaly for each in result.results for anomaly in each.anomalies if anomaly.allowed)
+    cell = replace(job.cell, accepted=sorted(set(map(get_signature, allowed)) - {""}))
     if not findings and (result.interrupted or result.verdict is Verdict.VALID):
         store.remove_run_directory(outcome.folder)
-        return job.cell if result.interrupted else replace(job.cell, status="passed")
+        return (
+            job.cell
+            if result.interrupted
+            else replace(cell, status="accepted" if cell.accepted else "passed")
+        )
     return replace(
-        job.cell,
+        cell,
         status="failed" if findings else "unknown",
         reason="" if findings else result.reason or "; ".join(result.remarks),
         findings=findings,
@@ -88,13 +96,23 @@ class Survey:
         self.found: dict[str, tuple[Finding, str | None]] = {}
         """The first run of each signature."""
         self._waiting: list[Job] = []
+        self._calm: dict[str, Job] = {}
+        """The run without faults of each workload."""
+        self._options: dict[str, dict[str, Value]] = {}
+        self._trials: list[Cell] = []
+        self._unsettled: set[str] = set()
+        """The workloads whose run without faults, or its trials, have not finished."""
+        self._avoided: set[str] = set()
+        """The options that provoke a failure without faults."""
         system = registry.load("systems", spec.system)
         rows = []
         for name in MAIN_WORKLOADS:
             if registry.load("workloads", name).requires <= system.capabilities:
                 rows.append(self._plan_row(replace(spec, workload=name, nemesis="none"), obstacles.get(name)))
         # Each workload begins without faults, and then with another fault, so that a short budget has all.
-        self._waiting += [row[0] for row in rows if row]
+        self._calm = {row[0].cell.workload: row[0] for row in rows if row}
+        self._unsettled.update(self._calm)
+        self._waiting += self._calm.values()
         rows = [row[1:] for row in rows if row[1:]]
         for turn in range(max(map(len, rows), default=0)):
             self._waiting += [row[(turn + at) % len(row)] for at, row in enumerate(rows) if turn < len(row)]
@@ -102,11 +120,14 @@ class Survey:
     def _plan_row(self, spec: Spec, obstacle: str | None) -> list[Job]:
         runs = {}
         try:
-            runs = {} if obstacle else dict(_list_runs(spec, resolve_plan(spec)))
+            if not obstacle:
+                plan = resolve_plan(spec)
+                self._options[spec.workload] = list_options(plan, fixed=spec.settings)
+                runs = dict(_list_runs(spec, plan))
         except UserError as error:
             obstacle = str(error)
         jobs = []
-        for fault in runs or ["none"]:
+        for fault in runs or [CALM]:
             cell = Cell(
                 search=self._journal.search, workload=spec.workload, fault=fault, reason=obstacle or ""
             )
@@ -123,9 +144,17 @@ class Survey:
         return sum(each.status != "not run" for each in self.cells.values())
 
     def propose(self, *, may_run: bool) -> Task[Any, Any] | None:
-        if not (may_run and self._waiting) or self._budget.fraction_spent >= BUDGET_SHARE:
+        ready = [
+            each
+            for each in self._waiting
+            if each.cell.fault == CALM or each.cell.workload not in self._unsettled
+        ]
+        if not (may_run and ready) or self._budget.fraction_spent >= BUDGET_SHARE:
             return None
-        job = self._waiting.pop(0)
+        job = ready[0]
+        self._waiting.remove(job)
+        if not job.cell.is_trial:
+            job = self._turn_off(job, self._avoided)
         return Task(
             function=run_job,
             job=job,
@@ -143,17 +172,60 @@ class Survey:
     def apply(self, record: Cell) -> None:
         place = record.workload, record.fault
         self._waiting = [each for each in self._waiting if (each.cell.workload, each.cell.fault) != place]
-        self.cells[place] = record
+        if record.is_trial:
+            self._trials.append(record)
+        else:
+            self.cells[place] = record
+        if record.fault == CALM and record.workload in self._calm:
+            self._look_for_trigger(self.cells[place])
         for signature, finding in record.findings.items():
             if finding.signature or not any(covers(each, signature) for each in self.found):
                 self.found.setdefault(signature, (finding, record.folder))
+
+    def _look_for_trigger(self, cell: Cell) -> None:
+        """Queue the next trial of a workload that has failed without faults, or apply their result.
+
+        An accepted failure counts, because it hides other bugs just as well.
+        """
+        options = {
+            name: off for name, off in self._options[cell.workload].items() if name not in cell.without
+        }
+        trials = {
+            Options(each.without.keys() - cell.without): None if each.status == "unknown" else each.signatures
+            for each in self._trials
+            if each.workload == cell.workload
+        }
+        step = choose_step(list(options), cell.signatures, trials)
+        if not step.is_final:
+            job = self._turn_off(self._calm[cell.workload], step.options.union(cell.without))
+            self._waiting.insert(0, replace(job, cell=replace(job.cell, is_trial=True)))
+            return
+        self._unsettled.discard(cell.workload)
+        if step.options:
+            self._avoided |= step.options
+            flags = " ".join(
+                f"--set {name}={format_setting_value(options[name])}" for name in sorted(step.options)
+            )
+            self.cells[cell.workload, CALM] = replace(cell, trigger=describe_trigger(step, trials, flags))
+
+    def _turn_off(self, job: Job, names: Collection[str]) -> Job:
+        without = self._get_settings(job.spec.workload, names)
+        spec = replace(job.spec, settings={**job.spec.settings, **without})
+        return replace(job, cell=replace(job.cell, without=without), spec=spec)
+
+    def _get_settings(self, workload: str, names: Collection[str]) -> dict[str, Value]:
+        return {name: off for name, off in self._options.get(workload, {}).items() if name in names}
+
+    def adapt(self, spec: Spec) -> Spec:
+        """Return the test for the deeper search, without the options that provoke a failure."""
+        return replace(spec, settings={**spec.settings, **self._get_settings(spec.workload, self._avoided)})
 
     def add_to(self, exploration: Exploration) -> None:
         """Add the short runs to the result of the deeper search."""
         reduced = {finding.signature for finding, _ in exploration.found}
         exploration.found += [each for signature, each in self.found.items() if signature not in reduced]
-        exploration.survey = list(self.cells.values())
-        exploration.runs += self.runs
+        exploration.survey = [*self.cells.values(), *self._trials]
+        exploration.runs += self.runs + len(self._trials)
         exploration.seconds = round(self._budget.elapsed_seconds, 2)
         for cell in (each for each in exploration.survey if each.status == "unknown"):
             exploration.unknown += 1
@@ -163,7 +235,7 @@ class Survey:
 
 def _list_runs(spec: Spec, plan: Plan) -> Iterator[tuple[str, Spec]]:
     """Yield the name and the run of each fault that applies to the cluster."""
-    yield "none", replace(spec, time_limit_ms=CALM_MS)
+    yield CALM, replace(spec, time_limit_ms=CALM_MS)
     supported = {step.primitive.nemesis or step.primitive.kind for step in find_repertoire(plan, ANY).faults}
     runs = [
         (each, replace(spec, nemesis=each, time_limit_ms=FAULTS_MS)) for each in NEMESES if each in supported

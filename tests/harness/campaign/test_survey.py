@@ -1,13 +1,16 @@
 """The plan of the short runs that begin a search on an adapter, and the runs that a series may delete."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget, Engine
 from chaos_harness.harness.campaign.explore.survey import Survey
+from chaos_harness.harness.campaign.explore.triggers import choose_step
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.reports.survey import build_table
+from chaos_harness.reports.survey import build_table, list_notes
 
 
 @pytest.mark.long
@@ -19,7 +22,9 @@ def test_each_supported_workload_meets_each_fault_until_half_of_the_budget(tmp_p
     spec = Spec(system=str(file), workload="produce", backend="local")
     survey = Survey(spec, obstacles, Budget(100, clock=lambda: now[0]), tmp_path, None)
     survey.apply(replace(survey.cells["produce", "none"], status="passed"))  # as from a journal
-    jobs = [survey.propose(may_run=True).job for _ in range(9)]
+    jobs = [survey.propose(may_run=True).job]
+    survey.apply(replace(jobs[0].cell, status="passed"))
+    jobs += [survey.propose(may_run=True).job for _ in range(8)]
     order = [(each.cell.workload, each.cell.fault) for each in jobs]
     assert order[:3] == [("group", "none"), ("produce", "kill"), ("group", "no s3")]
     assert all(resolve_plan(each.spec).schedule.faults for each in jobs[1:])
@@ -28,6 +33,63 @@ def test_each_supported_workload_meets_each_fault_until_half_of_the_budget(tmp_p
     assert [row[:2] for row in rows[:2]] == [["produce", "passed"], ["txn", "not run"]]
     now[0] = 50
     assert survey.propose(may_run=True) is None
+
+
+@pytest.mark.long
+def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"')
+    spec = Spec(system=str(file), workload="produce", backend="local", settings={"record.fields": True})
+    survey, resumed = (Survey(spec, {}, Budget(1000), tmp_path, None) for _ in range(2))
+    records = []
+    while task := survey.propose(may_run=True):
+        config = resolve_plan(task.job.spec).spec.config
+        assert config["record.fields"]
+        found = ["consumer-stuck:produce"] * config["fetch.varied.limits"]
+        records.append(replace(task.job.cell, status="accepted" if found else "passed", accepted=found))
+        survey.apply(records[-1])
+    first, *later = survey.cells.values()
+    assert first.status == "accepted"
+    assert {(each.status, *each.without) for each in later} == {("passed", "fetch.varied.limits")}
+    [note] = list_notes([first, *later])
+    assert "consumer-stuck" in note
+    assert "with --set fetch.varied.limits=false, which" in note
+    for record in records:
+        resumed.apply(record)
+    assert resumed.propose(may_run=True) is None
+    assert resumed.adapt(spec).settings == {"record.fields": True, "fetch.varied.limits": False}
+
+
+OPTIONS = "abcdefgh"
+FAILURE = frozenset({"bug"})
+
+
+def find_trigger(run):
+    trials = {}
+    while not (step := choose_step(OPTIONS, FAILURE, trials)).is_final:
+        assert step.options not in trials
+        trials[step.options] = run(step.options)
+    return step.options, trials
+
+
+@given(st.lists(st.sets(st.sampled_from(OPTIONS), min_size=1), min_size=1))
+def test_trigger_is_sufficient_and_minimal(causes):
+    def run(off):
+        return FAILURE if any(each.isdisjoint(off) for each in causes) else frozenset()
+
+    options, _ = find_trigger(run)
+    assert not run(options)
+    assert all(run(options - {each}) for each in options)
+
+
+@given(st.data())
+def test_trigger_needs_a_passing_run_and_a_second_failure(data):
+    options, trials = find_trigger(lambda _: data.draw(st.sampled_from([frozenset(), FAILURE, None])))
+    assert not options or (trials[options] == frozenset() and FAILURE in trials.values())
+
+
+def test_failure_that_needs_no_option_takes_one_trial():
+    assert find_trigger(lambda _: FAILURE) == (frozenset(), {frozenset(OPTIONS): FAILURE})
 
 
 def test_copy_of_a_series_does_not_own_the_runs_of_the_original(tmp_path):

@@ -74,6 +74,7 @@ SETTINGS: tuple[Setting, ...] = (
         "Fraction of transactions that their pipeline aborts on purpose",
         minimum=0,
         maximum=1,
+        off=0,
     ),
     workload(
         "eos.crash.probability",
@@ -81,6 +82,7 @@ SETTINGS: tuple[Setting, ...] = (
         "Fraction of transactions in which the pipeline's process crashes",
         minimum=0,
         maximum=1,
+        off=0,
     ),
     workload(
         "eos.stall.probability",
@@ -89,6 +91,7 @@ SETTINGS: tuple[Setting, ...] = (
         "sometimes for longer than transaction.timeout.ms",
         minimum=0,
         maximum=1,
+        off=0,
     ),
     HOLD,
     WITNESS_SHARE,

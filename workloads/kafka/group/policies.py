@@ -29,7 +29,7 @@ PROFILES: Mapping[str, Mapping[str, Value]] = {
 
 
 def _make_probability_setting(name: str, default: float, doc: str) -> Setting:
-    return workload(name, default, doc, minimum=0, maximum=1)
+    return workload(name, default, doc, minimum=0, maximum=1, off=0)
 
 
 SETTINGS: tuple[Setting, ...] = (
