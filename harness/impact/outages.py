@@ -10,6 +10,7 @@ import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import accumulate, pairwise, takewhile
 from operator import attrgetter
 from statistics import median
@@ -160,6 +161,10 @@ class Stream:
             has_collapsed = resumed == frame.end and len(unusual) >= MIN_FAILURES
             if not has_collapsed:
                 start = max(start, self._first_fault)
+            # Clients that are blocked in other requests may not have tried a running node.
+            centre = (start + end) // 2
+            if len(unusual) < MIN_REJECTIONS and self._busy.overlaps(centre, centre):
+                unusual = [r for r in unusual if not self._is_avoidable(r)]
             if end - start >= self._limit:
                 yield Wait(unit, Span(start, end), bool(blocked) or is_silent or len(unusual) >= MIN_FAILURES)
 
@@ -188,14 +193,11 @@ class Stream:
     def _find_clusters(self) -> Iterable[_Cluster]:
         clusters: list[_Cluster] = []
         successes = 0
-        # A request to a dead node says nothing about the system if any other node would have served it.
-        avoidable = self._frame.stopped if self._frame.stopped and self._can_choose_nodes() else {}
         for request in self._requests:
             if request.error is None and request.end - request.start < self._limit:
                 successes += bool(clusters) and request.start > clusters[-1].end
             elif request.end > self._first_fault and not self._is_rejection(request):
-                stopped = avoidable.get(str(request.node))
-                if stopped and stopped.overlaps(request.start - SECOND, request.end):
+                if self._is_avoidable(request):
                     continue
                 has_recovered = successes >= RECOVERY_REQUESTS and request.start - clusters[-1].end > SECOND
                 if not clusters or has_recovered:
@@ -205,8 +207,16 @@ class Stream:
                 successes = 0
         return clusters
 
+    def _is_avoidable(self, request: Request) -> bool:
+        """Return True if the request went to a dead node, although any other node could have served it."""
+        stopped = self._frame.stopped.get(str(request.node))
+        return bool(
+            stopped and stopped.overlaps(request.start - SECOND, request.end) and self._can_choose_nodes
+        )
+
+    @cached_property
     def _can_choose_nodes(self) -> bool:
-        """Return True if the key did not decide which node served a request before the first fault."""
+        """True if the key did not decide which node served a request before the first fault."""
         nodes: dict[Process, object] = {}
         owners: dict[str, object] = {}
         moves = repeats = 0

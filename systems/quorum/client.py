@@ -94,6 +94,7 @@ class StoreClient:
         self._local = local
         self._served = 0
         self._per_node = int(config.get("client.requests.per.node", 0))
+        self._skips_refused = bool(self._per_node and config.get("client.skip.refused"))
         self._connection: Connection | None = None
         self._timeout_s = int(config["client.timeout.ms"]) / 1000
 
@@ -105,16 +106,7 @@ class StoreClient:
         if self._per_node and self._served >= self._per_node:
             await self._move_to_next_member()
         if self._connection is None:
-            position = self._at % len(self._addresses)
-            self.node = self._names[position]
-            address = self._addresses[position]
-            try:
-                async with asyncio.timeout(self._timeout_s):
-                    streams = await asyncio.open_connection(address.host, address.port)
-                    self._connection = Connection(*streams, self._name)
-            except OSError as error:
-                self._at += 1
-                raise DefiniteFailure(f"{type(error).__name__}: {error}") from None
+            self._connection = await self._connect()
         try:
             async with asyncio.timeout(self._timeout_s):
                 response = await self._connection.call(*words)
@@ -134,6 +126,21 @@ class StoreClient:
             raise ConnectionError(str(error) or type(error).__name__) from None
         self._served += 1
         return response
+
+    async def _connect(self) -> Connection:
+        spare_nodes = len(self._addresses) - 1 if self._skips_refused else 0
+        while True:
+            position = self._at % len(self._addresses)
+            self.node = self._names[position]
+            address = self._addresses[position]
+            try:
+                async with asyncio.timeout(self._timeout_s):
+                    return Connection(*await asyncio.open_connection(address.host, address.port), self._name)
+            except OSError as error:
+                self._at += 1
+                if not (spare_nodes and isinstance(error, ConnectionRefusedError)):
+                    raise DefiniteFailure(f"{type(error).__name__}: {error}") from None
+                spare_nodes -= 1
 
     async def _move_to_next_member(self) -> None:
         await self.close()

@@ -198,6 +198,11 @@ SETTINGS: tuple[Setting, ...] = (
         "0 means only after a failure",
         minimum=0,
     ),
+    store(
+        "client.skip.refused",
+        True,
+        "With client.requests.per.node, send a request to the next node if one refuses the connection",
+    ),
     store("client.datacenter", "", "The data center whose nodes the clients use; empty means all nodes"),
     store(
         "client.remote.failover", False, "Clients go on to other data centers if client.datacenter fails them"

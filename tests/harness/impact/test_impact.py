@@ -259,3 +259,11 @@ def test_clients_that_wait_in_reads_prove_no_write_outage():
     events = load(lambda now, *_: {"f": "read", "end": 16} if 11 < now < 16 else None)
     impact = measure([*events, *call(9, "write", 11.3, 11.4, **REFUSED)])
     assert impact.writes is None
+
+
+@pytest.mark.parametrize(("node", "is_proven"), [("n1", False), ("n2", True)])
+def test_few_writes_between_blocked_reads_prove_an_outage_only_at_a_running_node(node, is_proven):
+    events = load(lambda now, *_: {"f": "read", "end": 16} if 11 < now < 16 else {"node": "n2"})
+    for start in (11.3, 11.5, 15.6, 15.8):
+        events += call(9, "write", start, start + 0.1, **REFUSED, node=node)
+    assert (measure(events).writes is not None) == is_proven

@@ -32,6 +32,7 @@ def run(directory, options, fault=""):
         (f"{QUORUM} --set read.quorum=ALL --set write.quorum=ONE", "kill n1", 0, AWAY),
         (f"{QUORUM} --profile cassandra --set read.quorum=ONE --set write.quorum=ALL", "kill n1", AWAY, 0),
         (QUORUM, "kill n1", 0, 0),
+        ("--system quorum --workload write-once --profile cassandra", "kill n1", 0, 0),
         (f"{QUORUM} --rate 1", "", 0, 0),
         ("--workload produce --rate 1", "", 0, 0),
         ("--workload group", "", 0, 0),
