@@ -1,4 +1,4 @@
-"""What a client reports besides the outcome of an operation: an impossible reply, or a bug of its own.
+"""Reports from a client about an impossible reply, or about a bug of its own.
 
 Workloads and libraries catch exceptions in order to retry, so a report goes directly to the run.
 """

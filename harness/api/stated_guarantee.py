@@ -45,7 +45,7 @@ SETTINGS = (ISOLATION, ORDER, DURABILITY, REPLICATION)
 
 
 class Terms(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What an adapter's run is checked against besides its settings. It is stored with the result, because
+    """The guarantees against which an adapter's run is checked. They are stored with the result, because
     a later check has neither the adapter nor the server.
     """
 

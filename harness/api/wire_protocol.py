@@ -117,7 +117,7 @@ class WireProtocol(Guarantees, ABC):
     replica_reads: Mapping[str, Any] = {}
     """The settings with which a client reads at a replica."""
     shards: tuple[Shard, ...] = ()
-    """What the latest successful `check_health` has found. A cluster without sharding has one."""
+    """The shards that the latest successful `check_health` found. A cluster without sharding has one."""
 
     @abstractmethod
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any: ...

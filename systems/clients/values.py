@@ -24,7 +24,7 @@ CODEC_ERRORS = (
     struct.error,
     msgspec.DecodeError,
 )
-"""What the codecs of client libraries raise for a malformed message."""
+"""The exceptions that the codecs of client libraries raise for a malformed message."""
 
 
 @contextlib.contextmanager

@@ -155,7 +155,7 @@ def _place(key: str, members: Sequence[str], copies: int) -> set[str]:
 
 
 class _Replicas:
-    """What the nodes store, by key and then by node."""
+    """The stored values, by key and then by node."""
 
     def __init__(self) -> None:
         self.values: dict[str, dict[str, str]] = {}

@@ -1,4 +1,4 @@
-"""What the reports of a client mean for the verdict of a run, even if the workload catches the exception."""
+"""The reports of a client affect the verdict, even if the workload catches the exception."""
 
 import itertools
 
