@@ -56,6 +56,13 @@ class ExternalSystem(System):
                 )
             await asyncio.sleep(POLL_S)
 
+    async def reopened(self, cluster: Cluster) -> None:
+        """Wait until the only node can be read after its start on a crash state.
+
+        Override this if the writes of the health check could repair the state.
+        """
+        await self.ready(cluster)
+
     async def recovered(self, cluster: Cluster) -> None:
         while True:
             if await self.is_healthy(cluster):

@@ -38,6 +38,15 @@ async def call_member(
         await gateway.close()
 
 
+async def await_leader(cluster: Cluster, node: str) -> None:
+    """Wait until a member knows a leader, without writing to it."""
+    while True:
+        with contextlib.suppress(*REQUEST_ERRORS):
+            if (await call_member(cluster, node, "maintenance/status")).get("leader", "0") != "0":
+                return
+        await asyncio.sleep(POLL_S)
+
+
 async def is_cluster_healthy(cluster: Cluster) -> bool:
     """A released name for `EtcdSystem.is_healthy`."""
     return await EtcdSystem().is_healthy(cluster)

@@ -101,6 +101,12 @@ class EtcdSystem(EtcdGuarantees, BundledServer, HomogeneousSystem, SingleLeaderS
     def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
         return {"etcd.requests": "all"}
 
+    async def reopened(self, cluster: Cluster) -> None:
+        # An etcd whose log is behind its database drops writes until the log has caught up.
+        from .administration import await_leader
+
+        await await_leader(cluster, cluster.members[0])
+
     async def read_digest(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> ReplicaDigest:
         from .administration import read_digest
 

@@ -13,6 +13,7 @@ from ...run.stored.crash_state import CrashState, Fate, FileEvent
 from .candidates import Candidate
 from .checking import Assessment
 from .recordings import Recording
+from .results import NOT_REDUCED
 
 MAX_EVENTS = 30
 
@@ -20,10 +21,16 @@ MAX_EVENTS = 30
 def explain(recording: Recording, found: Assessment, notes: Sequence[str]) -> CrashState:
     position = found.candidate.model.position
     notes = [*notes, *list_caveats(recording.log, found.candidate)]
-    if found.script.restarts:
+    hang_s = round(found.observation.hang_s, 1)
+    if hang_s:
+        notes.append(f"the search waited {hang_s:.0f} s for the store, which may recover later")
+    # The first opening can fail too, and only a reduction tries the state without the restart.
+    if found.script.restarts and NOT_REDUCED not in notes:
         notes.append(
             "the violation appears only after the store has been opened, written to, killed and opened again"
         )
+    elif found.script.restarts:
+        notes.append("the violation may need the store to be opened, written to, killed and opened again")
     crash_ns = recording.get_time(position)
     acknowledgements = [
         FileEvent(time, "", "a client's write is acknowledged", "acknowledged")
@@ -37,6 +44,7 @@ def explain(recording: Recording, found: Assessment, notes: Sequence[str]) -> Cr
         notes=notes,
         timeline=build_timeline(recording.log, found.candidate, recording.get_time, acknowledgements),
         script=found.script,
+        hang_s=hang_s,
     )
 
 

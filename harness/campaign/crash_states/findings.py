@@ -112,7 +112,7 @@ def replay_crash_state(plan: Plan, folder: Path, state: CrashState, root: Path) 
         raise UserError(f"{folder / DIRECTORY} is missing: restore it, or run the search again")
     populate = partial(shutil.copytree, folder / DIRECTORY, symlinks=True, dirs_exist_ok=True)
     with reuse_secrets():
-        observation = run_with_reopener(plan, lambda reopener: reopener.observe(populate, state.script))
+        observation = run_with_reopener(plan, lambda reopener: reopener.replay(populate, state))
     return store_finding(
         plan, root, store.read_run_history(folder).ops[: state.events], state, observation, populate
     )

@@ -18,6 +18,7 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
+from ...adapters.external_system import ExternalSystem
 from ...api.capabilities import DefiniteFailure, Indeterminate, StoreFeatures
 from ...api.cluster import Cluster
 from ...api.credentials import require_login
@@ -38,7 +39,7 @@ from ...faults.conditions import wait_until
 from ...files.first_error import find_environmental_cause, find_first_error, name_message
 from ...run.execution.run_secrets import unmasked_spec
 from ...run.planning.plan import Plan
-from ...run.stored.crash_state import Script
+from ...run.stored.crash_state import CrashState, Script
 from .scratch import create_scratch_directory
 
 T = TypeVar("T")
@@ -52,6 +53,10 @@ TIMEOUT_FACTOR = 8
 """
 SCREENING_SHARE = 0.25
 """The share of the timeout after which a state is suspected. Only its confirmation waits for all of it."""
+REPLAY_SHARE = 0.5
+"""The share of the search's timeout that a replay waits for a hang. A store that needs about all of it would
+otherwise pass or fail by chance.
+"""
 POLL_S = 0.02
 RETRY_S = 0.2
 INTEGRITY_CHECK = "checks its integrity"
@@ -68,7 +73,12 @@ class Observation(msgspec.Struct, frozen=True):
     failure: Failure | None = None
     log: str = ""
     """The output of the store when it failed."""
-    timed_out: bool = False
+    hang_s: float = 0.0
+    """The time limit that the store exceeded, or 0."""
+
+    @property
+    def timed_out(self) -> bool:
+        return self.hang_s > 0
 
 
 class _Failed(Exception):
@@ -104,6 +114,11 @@ class Reopener(ABC):
         self.timeout_s = max(MIN_TIMEOUT_S, TIMEOUT_FACTOR * (time.monotonic() - began))
         return observation
 
+    async def replay(self, populate: Populate, state: CrashState) -> Observation:
+        if state.hang_s > 0:
+            self.timeout_s = REPLAY_SHARE * state.hang_s
+        return await self.observe(populate, state.script, is_fresh=state.hang_s > 0)
+
     async def observe(self, populate: Populate, script: Script, *, is_fresh: bool = False) -> Observation:
         """Run the script on a state. With `is_fresh`, no process that has seen another state takes part."""
         steps: list[tuple[Invocation, Completion]] = []
@@ -118,15 +133,15 @@ class Reopener(ABC):
             await await_with_timeout(self._run(script, steps), timeout_s, simulated=False)
         except TimeoutError:
             failed = _Failed(f"hangs when it {self._activity}")
-            timed_out = True
+            hang_s = timeout_s
         except _Failed as error:
             failed = error
-            timed_out = False
+            hang_s = 0.0
         else:
             await self._release()
             return Observation(tuple(steps))
         await self._kill()
-        return Observation(tuple(steps), self._describe(failed), failed.log, timed_out)
+        return Observation(tuple(steps), self._describe(failed), failed.log, hang_s)
 
     async def _run(self, script: Script, steps: list[tuple[Invocation, Completion]]) -> None:
         self._activity = "starts"
@@ -352,7 +367,8 @@ class _ServerReopener(Reopener):
     async def _start(self) -> None:
         async def wait_until_ready(listening: Awaitable[object]) -> None:
             await listening
-            await self._plan.system.ready(self._cluster)
+            system = self._plan.system
+            await (system.reopened if isinstance(system, ExternalSystem) else system.ready)(self._cluster)
 
         self._earlier_exit = self._cluster.get_last_exit(self.node)
         ready = asyncio.ensure_future(wait_until_ready(await self._cluster.begin_restart(self.node)))

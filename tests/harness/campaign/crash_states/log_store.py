@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+import time
 import zlib
 
 COMPACTION_INTERVAL = 5
@@ -30,6 +31,8 @@ def recover():
             if not line.endswith(b"\n") or checksum != str(zlib.crc32(text[:-1])).encode():
                 if bug == "rejects-torn-tail":
                     sys.exit("fatal: the log has a bad checksum")
+                if bug == "repairs-slowly":
+                    time.sleep(25)
                 break
             data.update(json.loads(text))
             end += len(line)

@@ -11,7 +11,7 @@ import pytest
 from chaos_harness.harness.api.disk_faults import matches_path
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.crash_states import jobs, recordings, sampling
+from chaos_harness.harness.campaign.crash_states import jobs, recordings, reopening, sampling
 from chaos_harness.harness.campaign.crash_states.checking import StateChecker
 from chaos_harness.harness.campaign.crash_states.results import NOT_REDUCED
 from chaos_harness.harness.run.stored.crash_state import read_crash_state
@@ -127,6 +127,14 @@ def test_exit_during_a_read_is_reported_with_the_stores_message(search):
     [(_, finding, _)] = search("exits-in-read").found
     assert "exits when it is read" in finding.summary
     assert "the index is stale" in finding.summary
+
+
+def test_slow_recovery_fails_its_replay_too(search, tmp_path, monkeypatch):
+    monkeypatch.setattr(reopening, "MIN_TIMEOUT_S", 1)
+    monkeypatch.setattr(jobs.Ledger, "has_time", lambda ledger: not ledger.result.found)
+    [(_, finding, folder)] = search("repairs-slowly").found
+    done = invoke("replay", folder, "--out", tmp_path / "again")
+    assert (done.exit_code, finding.signature in done.output) == (1, True), done.output
 
 
 def test_finding_says_that_it_needs_the_posix_model(search):
