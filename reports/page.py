@@ -17,6 +17,7 @@ from ..harness.api.node import NodeEvent
 from ..harness.api.registry import Group, get_system_display_name, is_adapter_file_path, is_simulated, load
 from ..harness.api.spec import Spec
 from ..harness.run.checking.advice import AdviceEntry, collect_advice, read_remarks
+from ..harness.run.recording import ENDED_EARLY
 from ..harness.run.stored import repro
 from ..harness.run.stored.crash_state import CrashState
 from . import needs
@@ -219,7 +220,7 @@ def build_report_template_data(run: Run) -> Page:
         problems=[
             Problem(str(p.get("reason", "")), str(p.get("traceback", "")), p.get("of_cluster") is True)
             for p in result.get("problems") or ()
-            if isinstance(p, Mapping)
+            if isinstance(p, Mapping) and p.get("code") not in ENDED_EARLY
         ],
         reached=[s for s in situations if s.count],
         not_reached=[s for s in situations if not s.count],

@@ -74,6 +74,7 @@ REMEDIES = (
         "making the nodes connect to the addresses they are given (the report's fault table lists those that "
         "do not), or running the local backend as root with local.namespaces=true",
     ),
+    ("reads-skipped", "", "a new run with the same --accept, which waits for all final reads"),
     ("final-timeout", "final phase was not over", "a longer --set final.timeout.ms"),
     (
         NO_FINAL_READ,

@@ -28,6 +28,7 @@ import msgspec
 from ..api import registry
 from ..api.errors import StartError, UserError
 from ..api.spec import Spec
+from ..run.execution.early_end import EndsEarly
 from ..run.execution.execute import execute_spec
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
@@ -67,6 +68,7 @@ class ProcessPool:
     `of_command` means that this process is the chaos command line. Workers are then forked from a fork server
     with preloaded modules. `multiprocessing` has one fork server per program, so it is left alone if chaos is
     used as a library. Without `has_controls`, no control runs test which known flaw caused an anomaly.
+    `ends_early` is passed to each run, and must be a module-level function.
 
     Methods raise `UserError` in the same cases as `execute`, and if a worker is killed.
     """
@@ -78,6 +80,7 @@ class ProcessPool:
         *,
         of_command: bool = False,
         has_controls: bool = True,
+        ends_early: EndsEarly | None = None,
     ) -> None:
         self.cores = cores or os.cpu_count() or 1
         self._runs_per_process = runs_per_process
@@ -87,6 +90,7 @@ class ProcessPool:
         self._under_way: set[Future[bytes | None]] = set()
         self._of_command = of_command
         self._has_controls = has_controls
+        self._ends_early = ends_early
         # Not fork: a child must not inherit the parent's loops, patches and open files.
         self._copied = of_command and sys.platform == "linux"
         self._processes = get_context("forkserver" if self._copied else "spawn")
@@ -226,7 +230,12 @@ class ProcessPool:
             )
         try:
             future = self._executor.submit(
-                _execute_run_in_worker_process, msgspec.json.encode(spec), root, after, self._has_controls
+                _execute_run_in_worker_process,
+                msgspec.json.encode(spec),
+                root,
+                after,
+                self._has_controls,
+                self._ends_early,
             )
         except BrokenProcessPool:
             raise _KILLED from None
@@ -381,14 +390,18 @@ def _exit_unless_stopped() -> None:
 
 
 def _execute_run_in_worker_process(
-    asked: bytes, root: Path | None, after: After | None, has_controls: bool = True
+    asked: bytes,
+    root: Path | None,
+    after: After | None,
+    has_controls: bool = True,
+    ends_early: EndsEarly | None = None,
 ) -> bytes | None:
     spec = msgspec.json.decode(asked, type=Spec)
     alone = registry.load("backends", spec.backend).one_at_a_time
     with _machines if alone else contextlib.nullcontext():
         if _stop.value:
             return None
-        outcome = execute_spec(spec, root=root, is_control=not has_controls)
+        outcome = execute_spec(spec, root=root, is_control=not has_controls, ends_early=ends_early)
     if outcome.result.interrupted:
         _exit_unless_stopped()
     return finish_run(outcome, after)

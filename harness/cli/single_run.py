@@ -8,6 +8,7 @@ import click
 
 from ...reports.hooks import try_write_report
 from ..api.spec import Spec
+from ..run.execution.early_end import EndsEarly
 from ..run.execution.execute import execute_and_check_planned_run
 from ..run.planning.plan import Plan
 from ..run.reruns.failure_conditions import find_faults_required_for_failure
@@ -17,7 +18,7 @@ from .progress import Progress
 
 
 def execute_run_with_progress_line(
-    plan: Plan, asked: Spec, out: Path, *, quiet: bool, why: bool = False
+    plan: Plan, asked: Spec, out: Path, *, quiet: bool, why: bool = False, ends_early: EndsEarly | None = None
 ) -> tuple[Outcome, Path | None]:
     """Execute one run and write its HTML report. Return the outcome and the report's path.
 
@@ -28,7 +29,12 @@ def execute_run_with_progress_line(
         quiet=quiet, log_scenarios=not plan.backend.simulated, activity="preparing the cluster"
     ) as progress:
         outcome = execute_and_check_planned_run(
-            plan, asked=asked, root=out, observe=progress.observe, begun=progress.start_anomaly_watcher
+            plan,
+            asked=asked,
+            root=out,
+            observe=progress.observe,
+            begun=progress.start_anomaly_watcher,
+            ends_early=ends_early,
         )
         progress.draw_progress_line(
             "rerunning the seed with safe settings, to test whether a setting is the cause"

@@ -35,6 +35,7 @@ from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shard import Shard
 from ..campaign.tally import Summary, Tally, summarize_runs
+from ..run.execution.early_end import EndsEarly, at_any_violation
 from ..run.planning.plan import resolve_plan
 from . import options
 from .help_sections import SectionedCommand
@@ -105,13 +106,14 @@ def command(
     if verify_determinism:
         return _verify_determinism(spec, test.seeds, series.as_json)
     has_workload = "workload" in parse_test_options(given, Test)
+    ends_early = None if test.expect else at_any_violation
     if is_series:
         if not has_workload and can_probe(spec):
             spec = _adopt(probe_server(spec, has_workload=False), series.as_json)
         # Imported here because a single run needs no worker processes and starts faster without them.
         from ..campaign.process_pool import ProcessPool
 
-        pool = ProcessPool(series.jobs, of_command=True)
+        pool = ProcessPool(series.jobs, of_command=True, ends_early=ends_early)
         engine = series.create_engine(
             pool, root=series.out, after=write_unless_valid, reaching=guided, start_errors=[]
         )
@@ -127,7 +129,7 @@ def command(
         )
     arguments = (series.out, test.situations, test.expect, series.as_json)
     try:
-        return run_single_seed(spec, *arguments, why=why, series=series)
+        return run_single_seed(spec, *arguments, why=why, series=series, ends_early=ends_early)
     except StartError as error:
         # Every run tries its features, so a server that has them all starts only once.
         cause = error.__cause__
@@ -136,7 +138,9 @@ def command(
         probe = probe_server(spec, has_workload=has_workload)
         if not probe.choices:
             raise
-    return run_single_seed(_adopt(probe, series.as_json), *arguments, why=why, series=series)
+    return run_single_seed(
+        _adopt(probe, series.as_json), *arguments, why=why, series=series, ends_early=ends_early
+    )
 
 
 def _adopt(probe: Probe, as_json: bool) -> Spec:
@@ -178,11 +182,14 @@ def run_single_seed(
     *,
     why: bool = False,
     series: SeriesOptions = NO_OPTIONS,
+    ends_early: EndsEarly | None = None,
 ) -> int:
     """Run one seed, print its result and return the exit code."""
     plan = resolve_plan(spec)
     wanted = required_situations(plan.system, spec.nemesis, 1, sometimes)
-    outcome, report = execute_run_with_progress_line(plan, spec, out, quiet=as_json, why=why)
+    outcome, report = execute_run_with_progress_line(
+        plan, spec, out, quiet=as_json, why=why, ends_early=ends_early
+    )
     summary = downgrade_if_unreached(
         summarize_runs([summarize_run(outcome)]), plan.system, wanted, spec.workload, spec.nemesis
     )

@@ -32,6 +32,10 @@ RECOVER_FAILED = "recover-failed"
 """The code of the problem that an adapter's `recover` failed, so that the server is not to blame."""
 HEAL_TIMEOUT = "heal-timeout"
 INTERRUPTED = "interrupted"
+READS_SKIPPED = "reads-skipped"
+PROBES_SKIPPED = "probes-skipped"
+ENDED_EARLY = (READS_SKIPPED, PROBES_SKIPPED)
+"""The codes of the problem that a proven violation ended the run, before or after its last final read."""
 
 
 class Problem(msgspec.Struct, frozen=True):

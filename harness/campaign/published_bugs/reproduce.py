@@ -15,6 +15,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.published_bugs import Measurement, PublishedBug, Side
+from ...run.planning.harness_settings import VIOLATION_WAIT
 from ..exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from .packages import build_driver_command, build_environment, install_libraries
 from .record import DRIVERS, FILES
@@ -103,6 +104,8 @@ def _shows_bug(bug: PublishedBug, trial: Trial) -> bool:
 def _run_side(bug: PublishedBug, side: Side, libraries: Path | None, seed: int, out: Path) -> Trial:
     """Run one seed in a separate process, because each side has its own environment."""
     arguments = [*build_arguments(bug, side, libraries), "--seed", str(seed), "--out", str(out), "--json"]
+    if arguments[0] == "test":  # Another anomaly must not end the run before it shows this bug.
+        arguments += ["--set", f"{VIOLATION_WAIT.name}=0"]
     with subprocess.Popen(
         [sys.executable, "-m", "chaos_harness", *arguments],
         env=build_environment(libraries),

@@ -107,6 +107,7 @@ def check_and_explain(
         accepted=spec.accept,
         signs=has_signatures(spec),
         strict=strict,
+        final_ns=recording.phases.final_ns,
     )
     warnings = list(result.warnings)
     with explaining(warnings):

@@ -14,7 +14,7 @@ from ...api.spec import Spec
 from ...api.system import System
 from ...impact.loss import measure_loss
 from ...impact.service import get_kinds, measure_run
-from ..recording import Phases
+from ..recording import READS_SKIPPED, Phases
 from .verdict import RunResult
 
 
@@ -33,6 +33,7 @@ def measure_impact(
     is_read_back = phases.read_back_ns is not None or (
         result.verdict is Verdict.VALID and not result.unread_because
     )
+    is_read_back &= all(problem.code != READS_SKIPPED for problem in result.problems)
     loss = measure_loss(history, result.results, service, is_read_back=is_read_back, kinds=get_kinds(context))
     # Only the checker of an application knows which output belongs to which input.
     whole = [

@@ -46,7 +46,15 @@ from ...histories.normalize.conventions import normalize_history, reject_unknown
 from ...histories.normalize.numbers_as_text import compares_strictly
 from ...histories.normalize.type_mismatches import check_read_types
 from ..execution.workers import PHASE_ENDED
-from ..recording import HEAL_TIMEOUT, NODE_EXITED, RECOVERY_TIMEOUT, Phases, Problem
+from ..recording import (
+    ENDED_EARLY,
+    HEAL_TIMEOUT,
+    NODE_EXITED,
+    READS_SKIPPED,
+    RECOVERY_TIMEOUT,
+    Phases,
+    Problem,
+)
 from .failure_results import add_failures, review_stalls
 from .fault_windows import FaultWindow as FaultWindow
 from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
@@ -54,6 +62,7 @@ from .fault_windows import effective_spans as effective_spans
 from .overload import describe_unproven, doubt_timed_anomalies, list_timed_anomalies
 from .signatures import sign_results
 from .tested import Tested
+from .unfinished import withdraw_unproven
 from .weak_history import MAX_ERROR_LENGTH, describe_unknown_outcomes, find_missing_values
 
 FORMAT_VERSION = 1
@@ -159,6 +168,11 @@ class RunResult(msgspec.Struct, kw_only=True):
         return any(problem.code in (*UNRECOVERED, NODE_EXITED, HEAL_TIMEOUT) for problem in self.problems)
 
     @property
+    def has_ended_early(self) -> bool:
+        """True if the run stopped waiting after a proven violation, so that it may have missed others."""
+        return any(problem.code in ENDED_EARLY for problem in self.problems)
+
+    @property
     def anomalies(self) -> list[Anomaly]:
         """The anomalies that are violations, excluding those that the configuration allows."""
         return [a for r in self.results for a in r.anomalies if not a.allowed]
@@ -175,12 +189,14 @@ def compute_verdict(
     failures: Sequence[Failure] = (),
     accepted: Sequence[str] = (),
     signs: bool = False,
+    final_ns: int | None = None,
 ) -> RunResult:
     """Run the named checkers on a history and merge their results into one verdict.
 
     `scheduled` is the number of scheduled faults, or None if the run had no nemesis. If `strict` is false, a
     history that tested too little is `valid` with a caveat in `reason`, instead of `unknown`. `failures`
     are violations unless their signatures are `accepted`. With `signs`, so are the checkers' anomalies.
+    `final_ns` is the start of the final reads.
     """
     failures = review_stalls(failures, problems, accepted)
     doubtful = [
@@ -204,6 +220,11 @@ def compute_verdict(
         results.append(_run_checker_and_catch_errors(name, checker, meant, context, found, warnings))
         if context.foreign:
             valueless = valueless or find_missing_values(history, meant)
+    remarks = []
+    if any(problem.code == READS_SKIPPED for problem in found):
+        results, suspected = withdraw_unproven(results, history, final_ns)
+        if suspected:
+            remarks.append(f"only complete final reads could prove or refute {', '.join(suspected)}")
     if unproven := list_timed_anomalies(results) if context.is_overloaded else ():
         results = [doubt_timed_anomalies(result) for result in results]
     results = drop_symptoms_across(results)
@@ -261,8 +282,11 @@ def compute_verdict(
     causes = [*(d.code for d in doubts), *(r.reason_code for r in results if r.verdict is Verdict.UNKNOWN)]
     codes = dict.fromkeys(code or "other" for code in causes if verdict is Verdict.UNKNOWN)
     if verdict is Verdict.VALID and not strict:
-        remarks = [*(r.reason for r in results if r.reason is not None), *thin]
-        reason = "; ".join(dict.fromkeys(remarks)) or None
+        caveats = [*(r.reason for r in results if r.reason is not None), *thin]
+        reason = "; ".join(dict.fromkeys(caveats)) or None
+    if verdict is Verdict.INVALID:
+        remarks[:0] = [problem.reason for problem in found if problem.code in ENDED_EARLY]
+    remarks += {(e.node, e.signature): f"{e.describe()}; {e.excuse}" for e in failures if e.excuse}.values()
     return RunResult(
         verdict=verdict,
         reason=reason,
@@ -274,9 +298,7 @@ def compute_verdict(
         warnings=tuple(warnings),
         is_overloaded=context.is_overloaded or msgspec.UNSET,
         unproven=unproven or msgspec.UNSET,
-        remarks=tuple(
-            {(e.node, e.signature): f"{e.describe()}; {e.excuse}" for e in failures if e.excuse}.values()
-        ),
+        remarks=tuple(remarks),
     )
 
 

@@ -58,6 +58,7 @@ class RunContext:
             pool = Pool(plan.driver.command, plan.spec.config)
             self.driven = DrivenSystem(plan.system, plan.driver.declaration, pool)
         self.is_stopping = False
+        self.has_ended_early = False
         self.wait_start_ns = 0
         self._counted_ops = 0
 
@@ -69,6 +70,8 @@ class RunContext:
     @property
     def should_abort(self) -> bool:
         """True if a real run should end at once. A simulation continues, because its waits cost nothing."""
+        if self.has_ended_early:
+            return True
         if self.simulated or self.exits is None:
             return False
         return self.exits.is_hopeless or (self.health is not None and self.health.is_dead)

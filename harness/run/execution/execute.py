@@ -54,6 +54,7 @@ from ..recording import Interrupt, Problem, Recording, RunProgress
 from ..stored import repro, store
 from ..stored.node_data import remove_node_data
 from ..stored.outcome import Outcome
+from .early_end import EndsEarly
 from .run_paths import expand_run_directory_placeholder
 from .run_secrets import (
     expand_environment_references,
@@ -72,16 +73,24 @@ def execute_spec(
     observe: Callable[[RunProgress], None] | None = None,
     interrupt: Interrupt | None = None,
     is_control: bool = False,
+    ends_early: EndsEarly | None = None,
 ) -> Outcome:
     """Resolve, run, check and store a test. If `root` is None, nothing is written to disk. With `interrupt`,
     the caller can end the run as Ctrl-C does. A control run (`is_control`) has no control runs of its own.
+    `ends_early` selects the violations after which a real run may stop waiting (see `early_end`).
 
     Raises `UserError` if the spec is invalid, the cluster does not start, or the run directory cannot be
     written. Any other error results in the verdict `unknown`.
     """
     plan = resolve_plan(spec)
     return execute_and_check_planned_run(
-        plan, asked=spec, root=root, observe=observe, interrupt=interrupt, is_control=is_control
+        plan,
+        asked=spec,
+        root=root,
+        observe=observe,
+        interrupt=interrupt,
+        is_control=is_control,
+        ends_early=ends_early,
     )
 
 
@@ -96,6 +105,7 @@ def execute_and_check_planned_run(
     interrupt: Interrupt | None = None,
     strict: bool = True,
     is_control: bool = False,
+    ends_early: EndsEarly | None = None,
 ) -> Outcome:
     """Run a resolved plan, check its history and store the result. `begun` is called with the run
     directory before the run starts. `on_tick` lets a search add faults while the run proceeds. A series
@@ -124,7 +134,9 @@ def execute_and_check_planned_run(
                 *plan.workload.list_shared_servers(supplied.config),
             ]
             with lock_servers(shared):
-                history = _run_plan_on_backend(placed, folder, recording, interrupt, observe, on_tick)
+                history = _run_plan_on_backend(
+                    placed, folder, recording, interrupt, observe, on_tick, ends_early
+                )
     except UserError:
         if folder is not None:
             store.remove_unstarted_run(folder)
@@ -261,6 +273,7 @@ def _run_plan_on_backend(
     interrupt: Interrupt,
     observe: Callable[[RunProgress], None] | None,
     on_tick: Callable[[TickedInjector], None] | None = None,
+    ends_early: EndsEarly | None = None,
 ) -> History:
     writers: list[HistoryWriter] = []
     events = None if folder is None else store.EventWriter(folder)
@@ -284,6 +297,8 @@ def _run_plan_on_backend(
         recording=recording,
         observe=observe,
         on_tick=on_tick,
+        folder=folder,
+        ends_early=ends_early,
     )
 
     def is_preparing() -> bool:

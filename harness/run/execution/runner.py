@@ -13,6 +13,7 @@ import random
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
+from pathlib import Path
 
 from ...api.client_reports import receiving_reports
 from ...api.cluster import ClientFactory, Cluster
@@ -36,6 +37,7 @@ from ..recording import EXITED, INTERRUPTED, OUT_OF_TIME, Interrupt, Recording, 
 from . import startup
 from .client_evidence import record_report
 from .context import STOP_TIMEOUT_S, TICK_S, RunContext
+from .early_end import EarlyEnd, EndsEarly
 from .final_phase import FinalPhase
 from .main_phase import MainPhase
 from .recovery import heal_and_recover
@@ -62,6 +64,8 @@ class Runner:
         recording: Recording,
         observe: Callable[[RunProgress], None] | None = None,
         on_tick: Callable[[ticks.TickedInjector], None] | None = None,
+        folder: Path | None = None,
+        ends_early: EndsEarly | None = None,
     ) -> None:
         self._plan = plan
         self._make_writer = writer
@@ -70,6 +74,8 @@ class Runner:
         self._recording = recording
         self._observe = observe
         self._on_tick = on_tick
+        self._folder = folder
+        self._ends_early = ends_early
         self._injector: Injector | None = None
         self._main: MainPhase | None = None
 
@@ -153,6 +159,7 @@ class Runner:
         group = WorkerGroup(run, test, create_remote_client)
         health = run.health = HealthChecks(plan, test, group.workers, run.writer, self._recording, run.report)
         self._main = MainPhase(run, group, injector, health)
+        early_end = EarlyEnd(run, group, self._folder, self._ends_early)
         reports = contextlib.ExitStack()
         try:
             reports.enter_context(receiving_reports(partial(record_report, run, group.workers)))
@@ -164,15 +171,15 @@ class Runner:
                 await self._main.run()
                 if not run.should_abort:
                     async with health.probe_recovery(group.run):
-                        await heal_and_recover(run, injector)
+                        await early_end.limit("recovery", heal_and_recover(run, injector))
             # The final reads may move the leader themselves.
             self._recording.failovers = injector.failovers.summarize() if injector.failovers else None
             if not run.should_abort:
-                await FinalPhase(run, group).run()
+                await early_end.limit("reads", FinalPhase(run, group).run())
             if run.exits is not None:
                 await run.exits.settle()
             if not run.is_outage_explained and not self._interrupt.requested:
-                await health.finish(group.run)
+                await health.finish(group.run, partial(early_end.limit, "probes"))
                 _require_failover(run, injector)
         except UserError:
             # Close the clients, or their libraries would print warnings that bury the error message.

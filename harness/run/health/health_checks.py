@@ -40,6 +40,8 @@ RunWorkers = Callable[[Generator, Callable[[], bool], int], Awaitable[object]]
 
 The number is the expected end, in nanoseconds.
 """
+Limit = Callable[[Awaitable[None]], Awaitable[bool]]
+"""Awaits a check that may wait for a timeout. Returns False if it has ended the run instead."""
 SYMPTOMS = ("recovery-timeout", "final-timeout", CHECK_FAILED)
 """The codes of the problems that a stall causes. Any other problem may have caused the stall."""
 MAX_SUSPECTS = 6
@@ -55,6 +57,11 @@ class _Epoch(NamedTuple):
 
     disturbed_ns: int
     exits: int
+
+
+async def _wait_in_full(check: Awaitable[None]) -> bool:
+    await check
+    return True
 
 
 class HealthChecks:
@@ -248,19 +255,15 @@ class HealthChecks:
     def _uses_kafka(self) -> bool:
         return bool(KAFKA & self._plan.workload.get_required_capabilities(self._test.config))
 
-    async def finish(self, run_workers: RunWorkers) -> None:
+    async def finish(self, run_workers: RunWorkers, limit: Limit = _wait_in_full) -> None:
         """Run the checks that follow the final reads."""
         if self._final_clock is not None and self._final_clock.is_starved(self.stalls.timeout_s):
             self._recording.is_overloaded = True
         if self._recording.phases.healed_ns is not None:
             await self._inspect_storage()
             if not self._simulated and not self.may_cause_exit:
-                await self._probe_progress(run_workers)
-                await self._probe_keys(run_workers, READ)
-                await self._probe_keys(run_workers, WRITE)
-                await self._settle_stall(run_workers)
-                await self._probe_log()
-                await self._test_replaced_drivers()
+                if not await limit(self._probe_stalls(run_workers)):
+                    return
             elif not self.may_cause_exit and self._recording.phases.recovered_ns is not None:
                 # Only reads, which rarely fail at the end. Further writes would alter most simulated runs.
                 await self._probe_keys(run_workers, READ)
@@ -268,9 +271,17 @@ class HealthChecks:
         self.stalls.finish()
         await self._check_contract()
         if any(each.code == "recovery-timeout" for each in self._recording.problems):
-            await self._examine_recovery()
+            await limit(self._examine_recovery())
         if self._watching is not None and self._watching.done():
             self._watching.result()
+
+    async def _probe_stalls(self, run_workers: RunWorkers) -> None:
+        await self._probe_progress(run_workers)
+        await self._probe_keys(run_workers, READ)
+        await self._probe_keys(run_workers, WRITE)
+        await self._settle_stall(run_workers)
+        await self._probe_log()
+        await self._test_replaced_drivers()
 
     def _show_wait(self, what: str, timeout_ms: float) -> None:
         if self._test.show_wait is not None and not self._simulated:
@@ -381,7 +392,8 @@ class HealthChecks:
         timeout_s = self.stalls.timeout_s
         self._show_wait("new clients to use the partitions", timeout_s * 1000)
         clock = self._final_clock = FairClock(self._cluster, self._cluster.members)
-        failure = await log_probe.find_stall(self._test, suspects, timeout_s, self._find_doubt())
+        retry_s = None if self._simulated else self._test.config["op.timeout.ms"] / 1000
+        failure = await log_probe.find_stall(self._test, suspects, timeout_s, self._find_doubt(), retry_s)
         if failure is None or not all(map(self._cluster.running, self._cluster.members)):
             return
         if not self._simulated and (clock.is_blind or clock.is_starved(timeout_s)):

@@ -53,17 +53,25 @@ def list_suspects(
     return [each for each in suspects if each in failing]
 
 
-async def find_stall(test: Test, suspects: Iterable[Suspect], timeout_s: float, doubt: str) -> Failure | None:
-    """Return a stall for the first suspect that fails several new clients, for at least `timeout_s`."""
+async def find_stall(
+    test: Test, suspects: Iterable[Suspect], timeout_s: float, doubt: str, retry_s: float | None = None
+) -> Failure | None:
+    """Return a stall for the first suspect that fails several new clients, for at least `timeout_s`.
+
+    Once that time has passed, each further client gets only `retry_s`, if that is given and shorter.
+    """
     cluster, host = test.cluster, test.topology.clients[0]
-    timeout_s += test.config.get(VISIBILITY_DELAY.name, 0) / 1000
+    hidden_s = test.config.get(VISIBILITY_DELAY.name, 0) / 1000
+    late_s = min(timeout_s, retry_s or timeout_s) + hidden_s
+    timeout_s += hidden_s
 
     async def probe(suspect: Suspect) -> Failure | None:
         began_ns = cluster.now_ns()
         attempts = 0
         while True:
             attempt = _Attempt(test.system.client("log", cluster, host, test.config))
-            if await attempt.run(suspect, timeout_s):
+            is_late = cluster.now_ns() - began_ns >= timeout_s * 1e9
+            if await attempt.run(suspect, late_s if is_late else timeout_s):
                 return None
             attempts += 1
             if attempts >= MIN_TIMEOUTS and cluster.now_ns() - began_ns >= timeout_s * 1e9:

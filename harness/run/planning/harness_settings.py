@@ -15,6 +15,13 @@ from . import fault_frequency, high_load, overtime
 
 harness = Scope("harness")
 _WAITS_MS = derive_waits()
+VIOLATION_WAIT = harness(
+    "violation.wait.ms",
+    12_000,  # A client that has run into the default `op.timeout.ms` can try again.
+    "How long a real run of `chaos test` or `chaos explore` waits without progress after the workload, "
+    "once a violation is proven (0: until the other timeouts)",
+    minimum=0,
+)
 
 SETTINGS: tuple[Setting, ...] = (
     harness(
@@ -57,6 +64,7 @@ SETTINGS: tuple[Setting, ...] = (
         "It starts again while a backlog shrinks",
         minimum=1,
     ),
+    VIOLATION_WAIT,
     stalls.TIMEOUT,
     storage_checks.TIMEOUT,
     replica_reads.SETTING,

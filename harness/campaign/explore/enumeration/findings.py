@@ -34,6 +34,8 @@ class Findings:
     def __init__(self) -> None:
         self.records: dict[int, BatchRecord] = {}
         self.entries: list[Entry] = []
+        self.seen: set[str] = set()
+        """The identities of all anomalies since the search was last started, including unlisted ones."""
         self._merged: list[Entry] = []
         self._faultless: set[str] = set()
         """The anomalies that occurred without any fault. They would recur in every run."""
@@ -65,6 +67,7 @@ class Findings:
         new: list[Sighting] = []
         for sighting in sightings:
             finding = sighting.finding
+            self.seen.add(finding.identity)
             suspects = sighting.select_suspects(batch)
             kinds = list_fault_kinds(chain.from_iterable(suspects))
             causes = sum(shows_again(finding, each.finding) for each in self.entries)

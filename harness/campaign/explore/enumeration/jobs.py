@@ -47,6 +47,11 @@ class Job(msgspec.Struct, frozen=True):
     """The position of each sequence's first fault in the schedule."""
     deadline_s: float
     """The Unix time at which the run is ended as if by Ctrl-C."""
+    known: tuple[str, ...] | None = None
+    """The findings so far, if a new one may end the run early. A known one would hide others in every run."""
+
+    def is_new(self, anomaly: Anomaly) -> bool:
+        return identify_anomaly(anomaly) not in (self.known or ())
 
 
 class Sighting(msgspec.Struct, frozen=True):
@@ -115,6 +120,7 @@ def run_job(job: Job, *, reports_status: bool = True) -> JobResult:
                 root=Path(job.root),
                 begun=folders.append,
                 observe=observe,
+                ends_early=None if job.known is None else job.is_new,
             )
     except UserError as error:
         return JobResult(error=str(error), folder=str(folders[0]) if folders else "")

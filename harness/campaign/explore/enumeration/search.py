@@ -228,6 +228,7 @@ class EnumeratingSearch:
             main_s=self._sizer.get_seconds_left(slower_s),
             deadline_s=math.inf if left_s is None else time.time() + left_s,
         )
+        job = msgspec.structs.replace(job, known=tuple(self._findings.seen))
         return _Run(
             number=number, kind=kind, job=job, repertoire=repertoire, timing=timing, unproven=unproven
         )
