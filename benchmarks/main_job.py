@@ -2,7 +2,8 @@
 
     python benchmarks/main_job.py CHECKOUT [--turns N]
 
-The two take turns, after one run each that caches their bytecode. Both use this environment's libraries.
+The two take turns with the seeds from 1, after one run each that caches their bytecode.
+Both use this environment's libraries.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from pathlib import Path
 COMMAND = ("-m", "chaos_harness", "test", "--nemesis", "partition", "--workload", "eos")
 
 
-def measure_cpu_seconds(checkout: Path, bytecode: str) -> float:
+def measure_cpu_seconds(checkout: Path, bytecode: str, seed: int) -> float:
     """Raises `CalledProcessError` unless the run is valid."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     with tempfile.TemporaryDirectory() as directory:
@@ -30,7 +31,11 @@ def measure_cpu_seconds(checkout: Path, bytecode: str) -> float:
             "PYTHONDONTWRITEBYTECODE": "",
         }
         subprocess.run(
-            [sys.executable, *COMMAND], cwd=directory, env=environment, capture_output=True, check=True
+            [sys.executable, *COMMAND, f"--seed={seed}"],
+            cwd=directory,
+            env=environment,
+            capture_output=True,
+            check=True,
         )
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
@@ -44,7 +49,8 @@ def main() -> None:
     checkouts = (Path(__file__).parents[1], options.checkout)
     with tempfile.TemporaryDirectory() as bytecode:
         _, *turns = [
-            [measure_cpu_seconds(each, bytecode) for each in checkouts] for _ in range(options.turns + 1)
+            [measure_cpu_seconds(each, bytecode, seed) for each in checkouts]
+            for seed in range(options.turns + 1)
         ]
     ours, theirs = (statistics.median(times) for times in zip(*turns, strict=True))
     ratios = sorted(here / there for here, there in turns)
