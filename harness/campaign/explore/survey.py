@@ -47,12 +47,16 @@ class Job(msgspec.Struct, frozen=True):
     cell: Cell
     spec: Spec
     root: str
+    known: tuple[str, ...] = ()
+    """The anomalies that do not end the run early, because they would hide a stall in every run."""
 
 
 def run_job(job: Job) -> Cell:
     signal.signal(signal.SIGINT, lambda *_: None)  # The run has a handler of its own.
     try:
-        outcome = execute_spec(job.spec, root=Path(job.root))
+        outcome = execute_spec(
+            job.spec, root=Path(job.root), ends_early=lambda anomaly: anomaly.name not in job.known
+        )
     except UserError as error:
         return replace(job.cell, status="unknown", reason=str(error))
     result = outcome.result
@@ -155,6 +159,10 @@ class Survey:
         self._waiting.remove(job)
         if not job.cell.is_trial:
             job = self._turn_off(job, self._avoided)
+        # One failed trial that has waited in full has shown what else goes wrong without faults.
+        has_waited = any(each.findings and each.workload == job.cell.workload for each in self._trials)
+        if not (job.cell.is_trial and has_waited):
+            job = replace(job, known=tuple(finding.name for finding, _ in self.found.values()))
         return Task(
             function=run_job,
             job=job,
