@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from ..harness.api.formatting import shorten_path
 from ..harness.campaign.explore.search import Cell
+from ..harness.campaign.explore.triggers import format_flags
 from .advice import replace_control_characters
 
 
@@ -21,6 +22,11 @@ def build_table(cells: Sequence[Cell]) -> list[list[str]]:
 def list_notes(cells: Sequence[Cell]) -> Iterator[str]:
     """Yield the options that provoke failures, and the reasons why runs have no verdict."""
     yield from (f"{each.workload}: {each.trigger}" for each in cells if each.trigger)
+    reduced: dict[tuple[str, str], list[str]] = {}
+    for cell in (each for each in cells if each.without and not each.is_trial):
+        reduced.setdefault((cell.workload, format_flags(cell.without)), []).append(cell.fault)
+    for (workload, flags), faults in reduced.items():
+        yield f"{workload} ({', '.join(faults)}) ran with {flags}"
     for cell in (each for each in cells if each.reason):
         what = f"{cell.workload} cannot run" if cell.status == "not run" else f"{cell.workload}, {cell.fault}"
         place = f" ({shorten_path(cell.folder)})" if cell.folder else ""

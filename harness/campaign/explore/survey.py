@@ -14,7 +14,7 @@ from ...api import registry
 from ...api.errors import UserError
 from ...api.results import Blame, Verdict
 from ...api.schedule import Fault, Schedule
-from ...api.settings import ANY, Value, format_setting_value
+from ...api.settings import ANY, Value
 from ...api.spec import Spec
 from ...run.checking.signatures import covers, get_signature
 from ...run.execution.execute import execute_spec
@@ -41,6 +41,8 @@ FAULTS_MS = 10_000
 REFUSAL_MS = 12_000
 """How long a service refuses connections. The usual retries of its client end earlier."""
 MARGIN_MS = 2_000
+RUNS_PER_TRIAL = 2
+"""How many runs of the table go between two trials of one workload."""
 
 
 class Job(msgspec.Struct, frozen=True):
@@ -105,9 +107,9 @@ class Survey:
         self._options: dict[str, dict[str, Value]] = {}
         self._trials: list[Cell] = []
         self._unsettled: set[str] = set()
-        """The workloads whose run without faults, or its trials, have not finished."""
-        self._avoided: set[str] = set()
-        """The options that provoke a failure without faults."""
+        """The workloads whose run without faults, or its first trial, has not finished."""
+        self._triggers: dict[str, Options] = {}
+        """The options that provoke a failure without faults, by workload."""
         system = registry.load("systems", spec.system)
         rows = []
         for name in MAIN_WORKLOADS:
@@ -204,17 +206,21 @@ class Survey:
             if each.workload == cell.workload
         }
         step = choose_step(list(options), cell.signatures, trials)
-        if not step.is_final:
-            job = self._turn_off(self._calm[cell.workload], step.options.union(cell.without))
-            self._waiting.insert(0, replace(job, cell=replace(job.cell, is_trial=True)))
-            return
-        self._unsettled.discard(cell.workload)
-        if step.options:
-            self._avoided |= step.options
-            flags = " ".join(
-                f"--set {name}={format_setting_value(options[name])}" for name in sorted(step.options)
-            )
-            self.cells[cell.workload, CALM] = replace(cell, trigger=describe_trigger(step, trials, flags))
+        self._triggers[cell.workload] = step.options
+        settings = self._get_settings(cell.workload, step.options)
+        trigger = describe_trigger(step, trials, settings) if settings else ""
+        self.cells[cell.workload, CALM] = replace(cell, trigger=trigger)
+        if trials or step.trial is None:
+            self._unsettled.discard(cell.workload)
+        if step.trial is not None:
+            job = self._turn_off(self._calm[cell.workload], step.trial.union(cell.without))
+            # The first trial shows a way past the bug. The others only narrow it down, so they can wait.
+            position = RUNS_PER_TRIAL if trials else 0
+            self._waiting.insert(position, replace(job, cell=replace(job.cell, is_trial=True)))
+
+    @property
+    def _avoided(self) -> Options:
+        return Options().union(*self._triggers.values())
 
     def _turn_off(self, job: Job, names: Collection[str]) -> Job:
         without = self._get_settings(job.spec.workload, names)

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from ...api.settings import Value
+from ...api.formatting import format_count
+from ...api.settings import Value, format_setting_value
 from ...run.planning.plan import Plan, list_declared_settings
 
 Options = frozenset[str]
@@ -17,11 +18,12 @@ Trials = Mapping[Options, frozenset[str] | None]
 
 
 class Step(NamedTuple):
-    options: Options
-    """The options to turn off: in the next trial or, if the step is final, in all later runs."""
-    is_final: bool = False
+    trial: Options | None = None
+    """The options to turn off in the next trial, or None if the search is over."""
+    options: Options = frozenset()
+    """The fewest options so far without which the failure disappears."""
     cured: frozenset[str] = frozenset()
-    """The signatures that disappear without the options."""
+    """The signatures that disappear."""
 
 
 def list_options(plan: Plan, fixed: Collection[str]) -> dict[str, Value]:
@@ -34,19 +36,22 @@ def list_options(plan: Plan, fixed: Collection[str]) -> dict[str, Value]:
 
 
 def choose_step(options: Sequence[str], failure: frozenset[str], trials: Trials) -> Step:
-    """Return the next trial of a binary search over the options, or its result.
+    """Return the next trial of a binary search over the options, and its result so far.
 
     `failure` has the signatures of the run with all options.
     """
-    nothing = Step(frozenset(), is_final=True)
     if not (options and failure):
-        return nothing
+        return Step()
     if (everything := frozenset(options)) not in trials:
         return Step(everything)
     remaining = trials[everything]
-    if remaining is None or not (cured := failure - remaining):
-        return nothing
-    cures = {off for off, found in trials.items() if found is not None and not found & cured}
+    if remaining is None or failure <= remaining:
+        return Step()
+    # A trial may show a second bug that the first one had hidden.
+    later = {signature for found in trials.values() for signature in found or ()} - remaining
+    cured = (failure - remaining) | later
+    cures = [off for off, found in trials.items() if found is not None and not found & cured]
+    fewest = min(cures, key=len)
 
     needed: Options = frozenset()
     while needed not in cures:
@@ -55,25 +60,29 @@ def choose_step(options: Sequence[str], failure: frozenset[str], trials: Trials)
         while high - low > 1:
             middle = (low + high) // 2
             if (off := needed.union(options[:middle])) not in trials:
-                return Step(off)
+                return Step(off, fewest, cured)
             low, high = (low, middle) if off in cures else (middle, high)
         needed, options = needed | {options[low]}, options[:low]
         if needed not in trials:
-            return Step(needed)
+            return Step(needed, fewest, cured)
     # A failure that never recurs would be attributed to the first option.
-    recurred = cured & {signature for found in trials.values() for signature in found or ()}
-    if not recurred:
-        return nothing if frozenset() in trials else Step(frozenset())
-    return Step(needed, is_final=True, cured=recurred)
+    if not later:
+        return Step() if frozenset() in trials else Step(frozenset(), fewest, cured)
+    return Step(None, needed, cured)
 
 
-def describe_trigger(result: Step, trials: Trials, flags: str) -> str:
-    """Describe how often the failure occurred with and without `flags`, which turn off the options."""
-    hits = {off: bool(found & result.cured) for off, found in trials.items() if found is not None}
-    treated = [hit for off, hit in hits.items() if off >= result.options]
-    others = [True, *(hit for off, hit in hits.items() if not off >= result.options)]
-    names = ", ".join(sorted({signature.partition(":")[0] for signature in result.cured}))
+def format_flags(settings: Mapping[str, Value]) -> str:
+    return " ".join(f"--set {name}={format_setting_value(value)}" for name, value in settings.items())
+
+
+def describe_trigger(step: Step, trials: Trials, settings: Mapping[str, Value]) -> str:
+    """Describe how often the failure occurred with and without the settings that turn off the options."""
+    hits = {off: bool(found & step.cured) for off, found in trials.items() if found is not None}
+    treated = [hit for off, hit in hits.items() if off >= step.options]
+    others = [True, *(hit for off, hit in hits.items() if not off >= step.options)]
+    names = " or ".join(sorted({signature.partition(":")[0] for signature in step.cured}))
     return (
-        f"{names} occurred in {sum(others)} of {len(others)} runs without faults, but in "
-        f"{sum(treated)} of {len(treated)} with {flags}, which the later runs use"
+        f"{names} occurred in {sum(others)} of {format_count(len(others), 'run')} without faults, but in "
+        f"{sum(treated)} of {len(treated)} with {format_flags(settings)}"
+        + ("" if step.trial is None else " (--resume narrows this down)")
     )

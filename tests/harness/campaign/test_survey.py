@@ -50,10 +50,11 @@ def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
         survey.apply(records[-1])
     first, *later = survey.cells.values()
     assert first.status == "accepted"
-    assert {(each.status, *each.without) for each in later} == {("passed", "fetch.varied.limits")}
-    [note] = list_notes([first, *later])
+    assert {each.status for each in later} == {"passed"}
+    assert records[-1].without == {"fetch.varied.limits": False}
+    note, *_ = list_notes([first, *later])
     assert "consumer-stuck" in note
-    assert "with --set fetch.varied.limits=false, which" in note
+    assert note.endswith("with --set fetch.varied.limits=false")
     for record in records:
         resumed.apply(record)
     assert resumed.propose(may_run=True) is None
@@ -66,9 +67,9 @@ FAILURE = frozenset({"bug"})
 
 def find_trigger(run):
     trials = {}
-    while not (step := choose_step(OPTIONS, FAILURE, trials)).is_final:
-        assert step.options not in trials
-        trials[step.options] = run(step.options)
+    while (step := choose_step(OPTIONS, FAILURE, trials)).trial is not None:
+        assert step.trial not in trials
+        trials[step.trial] = run(step.trial)
     return step.options, trials
 
 
@@ -86,6 +87,13 @@ def test_trigger_is_sufficient_and_minimal(causes):
 def test_trigger_needs_a_passing_run_and_a_second_failure(data):
     options, trials = find_trigger(lambda _: data.draw(st.sampled_from([frozenset(), FAILURE, None])))
     assert not options or (trials[options] == frozenset() and FAILURE in trials.values())
+
+
+def test_trigger_includes_a_bug_that_the_first_one_hid():
+    def run(off):
+        return FAILURE if "b" not in off else frozenset({"hidden"} if "g" not in off else ())
+
+    assert find_trigger(run)[0] == {"b", "g"}
 
 
 def test_failure_that_needs_no_option_takes_one_trial():
