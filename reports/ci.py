@@ -169,7 +169,7 @@ def _add_report_link_to_failed_run(failure: Mapping[str, Any], where: Path) -> d
 
 def format_details(answer: Mapping[str, Any], indent: str = "") -> list[str]:
     """Return the failed runs of a test, its advice and its remarks as plain text."""
-    lines = []
+    lines = list(answer.get("details", ()))
     for number, failure in enumerate(answer["failures"]):
         lines += _list_anomalies(failure)
         # One timeline is enough to understand a failure, and each report has its own.
@@ -184,7 +184,8 @@ def format_details(answer: Mapping[str, Any], indent: str = "") -> list[str]:
 
 
 def _format_details_as_markdown(answer: Mapping[str, Any]) -> list[str]:
-    lines = []
+    details = "\n".join(map(replace_control_characters, answer.get("details", ())))
+    lines = format_code_block(details, "text").splitlines() if details else []
     for number, failure in enumerate(answer["failures"]):
         lines += [f"- {escape_markdown(line)}" for line in _list_anomalies(failure)]
         if number == 0 and (steps := format_steps(failure.get("anomaly") or {})):

@@ -246,4 +246,5 @@ def combine_fault_effect_evidence(evidence: Iterable[Evidence]) -> Evidence:
         "; ".join(dict.fromkeys(e.detail for e in all_evidence if e.detail)),
         felt=True if True in felt else False if False in felt else None,
         files=tuple(file for e in everything for file in e.files),
+        torn_write=any(e.torn_write for e in everything),
     )

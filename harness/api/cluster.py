@@ -49,6 +49,8 @@ class Evidence(msgspec.Struct, frozen=True):
     """
     files: tuple[Mapping[str, Any], ...] = ()
     """The files that a disk fault changed. Each entry has `node`, `file` and `bytes`, and may have more."""
+    torn_write: bool = False
+    """True if a power loss on the disk layer left a file with a part of its unsynced writes, or zeros."""
 
 
 class LinkQuality(msgspec.Struct, frozen=True):

@@ -42,6 +42,8 @@ CHECKERS: Final = {
 """Maps each kind of failure, which is also the name of its anomaly, to the checker that reports it."""
 FLAW = "flaw"
 """The prefix of the signatures that accept a known flaw of a release instead of a failure."""
+WRONG_DATA = "wrong-data"
+"""The prefix of the signatures that accept any anomaly of a history after some damage to a disk."""
 SIGNATURE = "signature"
 """The key in `Anomaly.data` for the signature of a failure."""
 ACCEPT_AS = "accept_as"
@@ -161,7 +163,7 @@ def validate_signatures(accepted: Iterable[str]) -> None:
     """Raise `UserError` for a value of `--accept` that no signature can match."""
     for text in accepted:
         kind, _, cause = text.partition(":")
-        is_known = kind in (*CHECKERS, FLAW) or kind in WORST_FIRST
+        is_known = kind in (*CHECKERS, FLAW, WRONG_DATA) or kind in WORST_FIRST
         if not is_known or len(text) > MAX_SIGNATURE_LENGTH or not re.fullmatch(r"[\w.@*-]+", cause):
             raise UserError(
                 f"--accept {text[:MAX_SIGNATURE_LENGTH]!r}: expected a signature as a run's summary prints "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 from typing import NamedTuple
 
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 from ..adapters.single_file.adapter import load_adapter
 from ..api import registry
 from ..api.cluster import Cluster
+from ..api.errors import UserError
 from ..api.guarantee import read_names
 from ..api.masking import mask_secrets_in_text
 from ..api.spec import Spec
@@ -38,8 +40,18 @@ def can_probe(spec: Spec) -> bool:
     return registry.is_adapter_file_path(spec.system) and bool(load_adapter(Path(spec.system)).protocol)
 
 
-def probe_server(spec: Spec, *, has_workload: bool) -> Probe:
-    """Fit a test to the server. Raises `UserError` if the cluster does not start."""
+def fit_series(spec: Spec) -> Probe:
+    """Return the test with the settings without which its workload cannot run, as a single run would."""
+    with contextlib.suppress(UserError):  # The runs report a cluster that does not start.
+        return probe_server(spec, has_workload=True, if_needed=True)
+    return Probe(spec, [], {})
+
+
+def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> Probe:
+    """Fit a test to the server. Raises `UserError` if the cluster does not start.
+
+    With `if_needed`, the test stays as it is unless its workload lacks a feature.
+    """
     plan = resolve_plan(replace(spec, nemesis="none", schedule=None))
     system = plan.system
 
@@ -47,13 +59,18 @@ def probe_server(spec: Spec, *, has_workload: bool) -> Probe:
         try:
             await cluster.start()
             await system.ready(cluster)
+            if if_needed:
+                required = frozenset(plan.workload.get_required_capabilities(plan.spec.config))
+                await system.try_features(cluster, required & system.capabilities)
+                if not system.find_missing(required):
+                    return False
             await system.fit_settings(cluster, spec.settings)
             return all(map(cluster.running, cluster.members))
         finally:
             await cluster.stop()
 
     with capture_client_log(None):
-        has_survived = plan.backend.run(
+        is_fitted = plan.backend.run(
             try_features,
             system=system,
             topology=plan.topology,
@@ -62,7 +79,7 @@ def probe_server(spec: Spec, *, has_workload: bool) -> Probe:
             seed=spec.seed,
             folder=None,
         )
-    if not has_survived:  # No feature is known to be missing, and a run will report the crash.
+    if not is_fitted:  # No feature is known to be missing. If a node has crashed, a run will report it.
         return Probe(spec, [], {})
     offered = {
         name: each

@@ -37,6 +37,7 @@ from ..run.stored import store
 from ..run.stored.build_id import hash_build
 from ..run.stored.outcome import Outcome
 from . import options
+from .ci_adapters import fit_test, search_adapter
 from .ci_audits import load_suite_audits, run_suite_audits
 from .ci_compose import load_suite_projects, run_suite_projects
 from .ci_programs import load_suite_programs, run_suite_programs
@@ -113,7 +114,7 @@ def command(
             engine = series.create_engine(pool, root=root, after=after, start_errors=[])
             gate = run.SuiteRunner(
                 asked,
-                tuple(test for test in tests if test.explore is None),
+                tuple(fit_test(test, engine) for test in tests if test.explore is None),
                 engine,
                 show_progress,
                 report_or_remove,
@@ -133,7 +134,9 @@ def command(
             report(gate.run())
             report(gate.resume_searches())
         for test in tests:
-            if test.explore is not None and engine.has_failed_fast:
+            if isinstance(test, suite.AdapterSearch):
+                report([search_adapter(test, engine, series)])
+            elif test.explore is not None and engine.has_failed_fast:
                 report([run.make_untested(test.name, run.explain_not_run(engine))])
             elif test.explore is not None and not engine.interrupted:
                 progress.draw_progress_line(f"exploring {test.name}")
@@ -206,7 +209,7 @@ def _print_test_result(answer: run.SuiteTestResult, progress: Progress, as_json:
     progress.clear()
     outcome = click.style(f"{answer.outcome:<8}", fg=COLOURS[answer.outcome])
     click.echo(f"{outcome} {answer.name}: {'; '.join([answer.reason, *answer.notes])}")
-    if answer.failures or answer.advice or answer.not_shown:
+    if answer.failures or answer.advice or answer.not_shown or answer.details:
         from ...reports.ci import format_details
 
         click.echo("\n".join(format_details(msgspec.to_builtins(answer), "  ")))

@@ -89,31 +89,7 @@ def report_exploration(
     """Write the reports of the kept runs and the search's page in `out`, print the result and return the
     exit code.
     """
-    anomalies: list[Anomaly] = []
-    # One run is kept per anomaly. Test whether a setting caused it, and rewrite its report.
-    for folder in dict.fromkeys(folder for _, folder in exploration.found if folder):
-        origin = f"found by a search of {format_count(exploration.runs, 'run')} (chaos explore)"
-        outcome = load_stored_run_outcome(Path(folder))
-        try_write_report(Path(folder), outcome, origin=origin)
-        anomalies += outcome.result.anomalies if outcome and has_signatures(spec) else ()
-    exploration.accept = list_signatures(anomalies)
-    findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
-    findings.sort(key=lambda each: severity_sort_key(each[0].name))
-    verdict = format_verdict(exploration, len(start_errors))
-    if untried := exploration.untried_patterns:
-        verdict += (
-            f"; {format_count(len(untried), 'pattern of yours was', 'patterns of yours were')} not tried"
-        )
-    title = f"{registry.get_system_display_name(spec.system)} · {spec.workload} · {spec.backend}"
-    if out is not None:
-        from ...reports.exploration import write_search_page  # Jinja takes long to import.
-
-        page = out.resolve() / f"search-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{os.getpid()}.html"
-        try:
-            write_search_page(page, exploration, title, verdict, _add_timelines(findings))
-            exploration.page = str(page)
-        except OSError as error:
-            print_warning(f"cannot write {page}: {error.strerror}")
+    findings, verdict = write_reports(exploration, spec, out, len(start_errors))
     if as_json:
         click.echo(msgspec.json.encode(exploration).decode())
     else:
@@ -127,7 +103,7 @@ def report_exploration(
             print_state_search(exploration.crash_states)
             if exploration.crash_states.scope is not None:
                 print_scope(exploration.crash_states.scope)
-        for name, reason in untried.items():
+        for name, reason in exploration.untried_patterns.items():
             click.echo(f"pattern {name} was not tried: {reason}")
         print_models([spec])
         if exploration.survey:
@@ -136,12 +112,49 @@ def report_exploration(
             click.echo(f"if these findings are known, pass --accept {' --accept '.join(exploration.accept)}")
         click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
     code = report_start_errors(start_errors, _compute_exit_code(exploration))
+    title = _format_title(spec)
     cases = [make_verdict_case(title, code, verdict, exploration.seconds)]
     for finding, _, details in findings:
         text = "\n".join(f"{label}: {text}" for label, text in details)
         cases.append(Case(finding.identity, title, "failed", finding.summary, finding.name, text))
     series.write_junit("chaos explore", cases)
     return code
+
+
+def write_reports(
+    exploration: Exploration, spec: Spec, out: Path | None, failed_starts: int = 0
+) -> tuple[list[Described], str]:
+    """Write the reports and the page, and set `accept` and `page`. Return the findings and the verdict."""
+    anomalies: list[Anomaly] = []
+    # One run is kept per anomaly. Test whether a setting caused it, and rewrite its report.
+    for folder in dict.fromkeys(folder for _, folder in exploration.found if folder):
+        origin = f"found by a search of {format_count(exploration.runs, 'run')} (chaos explore)"
+        outcome = load_stored_run_outcome(Path(folder))
+        try_write_report(Path(folder), outcome, origin=origin)
+        anomalies += outcome.result.anomalies if outcome and has_signatures(spec) else ()
+    states = exploration.crash_states.found if exploration.crash_states and has_signatures(spec) else []
+    exploration.accept = sorted({*list_signatures(anomalies)}.union(*(each.signatures for each in states)))
+    findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
+    findings.sort(key=lambda each: severity_sort_key(each[0].name))
+    verdict = format_verdict(exploration, failed_starts)
+    if untried := exploration.untried_patterns:
+        verdict += (
+            f"; {format_count(len(untried), 'pattern of yours was', 'patterns of yours were')} not tried"
+        )
+    if out is not None:
+        from ...reports.exploration import write_search_page  # Jinja takes long to import.
+
+        page = out.resolve() / f"search-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{os.getpid()}.html"
+        try:
+            write_search_page(page, exploration, _format_title(spec), verdict, _add_timelines(findings))
+            exploration.page = str(page)
+        except OSError as error:
+            print_warning(f"cannot write {page}: {error.strerror}")
+    return findings, verdict
+
+
+def _format_title(spec: Spec) -> str:
+    return f"{registry.get_system_display_name(spec.system)} · {spec.workload} · {spec.backend}"
 
 
 def _compute_exit_code(exploration: Exploration) -> int:
@@ -256,12 +269,16 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     """Return the labelled lines that describe a finding, in the terminal and on the page."""
     finding, folder = exploration.found[number]
     states = exploration.crash_states
-    lines = [("signature", finding.signature)] if finding.signature else []
+    stored = load_stored_run_outcome(Path(folder)) if folder else None
+    alike = [each for each in stored.result.anomalies if each.name == finding.name] if stored else []
+    signatures = [finding.signature] if finding.signature else list_signatures(alike)
+    lines = [("signature", each) for each in signatures]
     if finding.flaws:
         lines += [("flaw", ", ".join(finding.flaws))]
     command = "shrink"
     if states and (position := number - len(exploration.found)) >= -len(states.found):
-        lines = lines + describe_state_finding(states.found[position])
+        lines += [("signature", each) for each in states.found[position].signatures if each not in signatures]
+        lines += describe_state_finding(states.found[position])
         command = "replay"
     for reproduction in exploration.reproductions[number : number + 1]:
         label = "steps" if reproduction.is_minimal else "ran"
@@ -281,7 +298,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     if not folder or not path:
         return lines
     lines += [("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")]
-    if (stored := load_stored_run_outcome(Path(folder))) is not None and stored.result.confirm:
+    if stored is not None and stored.result.confirm:
         is_first = finding.name == min((a.name for a in stored.result.anomalies), key=severity_sort_key)
         lines += [("then", stored.result.confirm + ("" if is_first else f" --anomaly {finding.name}"))]
     return lines

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 import msgspec
@@ -12,6 +13,7 @@ import msgspec
 from ..api import registry
 from ..api.errors import StartError, UserError
 from ..api.settings import ANY
+from ..api.spec import Spec
 from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget, Engine
 from ..campaign.executors import LOCAL
@@ -23,7 +25,7 @@ from ..campaign.explore.search import Exploration, Search
 from ..campaign.explore.survey import Survey
 from ..campaign.explore.untried_patterns import explain_untried
 from ..campaign.journal import is_journal_of_runs
-from ..campaign.probe import can_probe, probe_server
+from ..campaign.probe import can_probe, fit_series, probe_server
 from ..campaign.process_pool import ProcessPool
 from ..campaign.resolution import build_test_from_user_options
 from ..run.planning.plan import resolve_plan
@@ -146,7 +148,6 @@ def command(
     is 3 if every run was inconclusive, or if no mutated run reached the situations that the nemesis targets.
     """
     seconds = DEFAULT_BUDGET_S if series.budget_s is None else series.budget_s
-    out, cores, as_json = series.out, series.jobs, series.as_json
     if program or checks or setup is not None:
         program_test = build_program_test(given, program, setup, checks, test_timeout, Path.cwd())
         unused = "--runs --strategy --executor --patterns --no-known-patterns --keep --resume --journal"
@@ -158,10 +159,53 @@ def command(
     strategy = _choose_strategy(given, strategy, journal)
     test = build_test_from_user_options(given, DEFAULT_TEST if strategy == "mutate" else BRANCHING_DEFAULTS)
     asked = options.print_chosen_defaults(test).to_run_spec()
-    has_workload = "workload" in parse_test_options(given, Test)
+    request = SearchRequest(
+        strategy=strategy,
+        is_chosen=is_chosen,
+        runs=runs,
+        keep=keep,
+        executor=executor,
+        pattern_files=pattern_files,
+        no_known_patterns=no_known_patterns,
+        journal=journal,
+    )
+    exploration, spec, start_errors = run_search(
+        asked, parse_test_options(given, Test).keys(), seconds, series, request
+    )
+    return report_exploration(
+        exploration, spec, series.as_json, series.out, series=series, start_errors=start_errors
+    )
+
+
+class SearchRequest(NamedTuple):
+    """The options that narrow a search. The defaults are those of `chaos explore --system FILE`."""
+
+    strategy: str = "enumerate"
+    is_chosen: bool = False
+    """True if the user has named the strategy."""
+    runs: int | None = None
+    keep: Path | None = None
+    executor: str = LOCAL
+    pattern_files: tuple[Path, ...] = ()
+    no_known_patterns: bool = False
+    journal: Path | None = None
+
+
+def run_search(
+    asked: Spec, given: Collection[str], seconds: float, series: SeriesOptions, request: SearchRequest
+) -> tuple[Exploration, Spec, list[StartError]]:
+    """Run all stages of a search, for this command or `chaos ci`. `given` names the fields that the user set.
+
+    Return the result, the test that was searched, and the errors of the clusters that did not start.
+    """
+    strategy, is_chosen, runs, keep, executor, pattern_files, no_known_patterns, journal = request
+    out, cores, as_json = series.out, series.jobs, series.as_json
+    has_workload = "workload" in given
     obstacles: dict[str, str] = {}
-    if not has_workload and executor == LOCAL and can_probe(asked):
-        asked, choices, obstacles = probe_server(asked, has_workload=False)
+    if executor == LOCAL and can_probe(asked):
+        asked, choices, obstacles = (
+            fit_series(asked) if has_workload else probe_server(asked, has_workload=False)
+        )
         for choice in choices:
             click.echo(choice, err=as_json)
     spec = mark_random_settings(asked)
@@ -201,26 +245,30 @@ def command(
                 journal=journal,
                 observe=observe,
                 patterns=build_pattern_runs(spec, patterns),
-                given=parse_test_options(given, Test).keys(),
+                given=given,
             )
         elif strategy == "enumerate":
             warn_about_ineffective_flags("--time-limit", "with --strategy enumerate")
-            varies_nodes = "nodes" not in parse_test_options(given, Test)
-            sequences = EnumeratingSearch(
-                spec,
-                limit,
-                out.resolve(),
-                varies_nodes=varies_nodes,
-                journal=journal,
-                patterns=patterns,
-                observe=observe,
-            )
-            run = partial(sequences.run, executor, 1 if states else cores)
+
+            def search_sequences(survey: Survey | None = None) -> Exploration:
+                return EnumeratingSearch(
+                    survey.adapt(spec) if survey else spec,
+                    limit,
+                    out.resolve(),
+                    varies_nodes="nodes" not in given,
+                    journal=journal,
+                    patterns=patterns,
+                    observe=observe,
+                ).run(executor, 1 if states else cores)
+
+            run: Callable[[], Exploration] = search_sequences
             is_narrowed = has_workload or is_chosen or runs or pattern_files or executor != LOCAL
             if registry.is_adapter_file_path(spec.system) and not (is_narrowed or plan.system.embedded):
                 survey = Survey(asked, obstacles, limit, out.resolve(), journal)
                 slots = 1 if states or plan.backend.one_at_a_time else cores
-                run = partial(search_after_survey, survey, slots, run, progress, display)
+                run = partial(
+                    search_after_survey, survey, slots, partial(search_sequences, survey), progress, display
+                )
             exploration = search_states_beside(states, run, display) if states else run()
         else:
             warn_about_ineffective_flags("--executor --patterns", "with --strategy mutate")
@@ -229,7 +277,7 @@ def command(
                 root=out.resolve(),
                 after=write_report_if_invalid,
                 budget=limit,
-                journal=series.open_journal(journal),
+                journal=series.open_journal(journal) if journal else None,
                 reaching=True,
                 fail_fast=series.fail_fast,
                 is_search=True,
@@ -242,7 +290,7 @@ def command(
         exploration.untried_patterns = explain_untried(own, exploration, spec)
     if keep is not None:
         _save_novel_schedules(keep, exploration)
-    return report_exploration(exploration, spec, as_json, out, series=series, start_errors=start_errors)
+    return exploration, spec, start_errors
 
 
 def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path | None) -> str:

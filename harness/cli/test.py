@@ -30,7 +30,7 @@ from ..campaign.expected_results import (
     validate_expected_anomalies,
 )
 from ..campaign.explore.steering import Steering, can_use_coverage_guided_search
-from ..campaign.probe import Probe, can_probe, probe_server
+from ..campaign.probe import Probe, can_probe, fit_series, probe_server
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shard import Shard
@@ -108,8 +108,9 @@ def command(
     has_workload = "workload" in parse_test_options(given, Test)
     ends_early = None if test.expect else at_any_violation
     if is_series:
-        if not has_workload and can_probe(spec):
-            spec = _adopt(probe_server(spec, has_workload=False), series.as_json)
+        if can_probe(spec):
+            probe = fit_series(spec) if has_workload else probe_server(spec, has_workload=False)
+            spec = _adopt(probe, series.as_json)
         # Imported here because a single run needs no worker processes and starts faster without them.
         from ..campaign.process_pool import ProcessPool
 

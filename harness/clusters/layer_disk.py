@@ -133,11 +133,12 @@ class LayerDisk(Disk):
         if self.awaits_first_flush:
             await self._call("flush")
         is_empty = not any(self._backing.iterdir())
-        is_cut, detail = await self._call("cut_power", seed=self._random.getrandbits(32))
+        is_cut, is_torn, detail = await self._call("cut_power", seed=self._random.getrandbits(32))
         if is_empty:
             is_cut = False
             detail = "it has no files in its data directory: make the server write to {data}"
-        return Evidence(is_cut, f"{self._node} {'lost power' if is_cut else 'was only killed'}: {detail}")
+        detail = f"{self._node} {'lost power' if is_cut else 'was only killed'}: {detail}"
+        return Evidence(is_cut, detail, torn_write=is_torn)
 
     async def fill(self, full: bool) -> Evidence:
         failed = await self._call("fill", full=full)

@@ -307,6 +307,15 @@ class DiskModel:
             tuple(at for at in loss.zeroed if (at in dropped) != self.pending[at].is_write),
         )
 
+    def list_torn_files(self, loss: Loss) -> set[int]:
+        """Return the inodes that keep only a part of their unsynced writes, or zeros in their place.
+
+        The kernel can split one call into several writes, so a cut between two of them counts too.
+        """
+        writes = {at: step.operation.inode for at, step in self.pending.items() if step.is_write}
+        damaged = {writes[at] for at in loss.positions if at in writes}
+        return damaged & {writes[at] for at in writes.keys() - loss.dropped}
+
     def _build(self, loss: Loss) -> _Image:
         loss = self.close_loss(loss)
         image = self._durable.share()

@@ -126,10 +126,10 @@ class Server:
         names = [str(path.relative_to(files.backing)) for path, inode in named.items() if inode in changed]
         return sum(len(data) for _, _, data in pages), names
 
-    def on_cut_power(self, seed: int) -> tuple[bool, str]:
+    def on_cut_power(self, seed: int) -> tuple[bool, bool, str]:
         """Replace the files of a dead node with what a power loss leaves.
 
-        Return whether that was possible, and what was lost or else the reason.
+        Return whether that was possible, whether a write was torn, and what was lost or else the reason.
         """
         files = self._files
         deadline = time.monotonic() + RELEASE_TIMEOUT_S
@@ -137,10 +137,11 @@ class Server:
         while files.handles and time.monotonic() < deadline:
             self._faults.lock.wait(POLL_S)
         if files.handles or self._log.ended:
-            return False, self._log.ended or "a process outside the node still uses its files"
+            return False, False, self._log.ended or "a process outside the node still uses its files"
         model = self._update_model()
         loss = model.choose_loss(random.Random(seed))
         sentences = describe_loss(model, loss)
+        is_torn = bool(model.list_torn_files(loss))
         tree = model.crash(loss)
         for path in files.backing.iterdir():
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
@@ -149,7 +150,7 @@ class Server:
         self._log.append(PowerLoss(monotonic_ns(), loss))
         # The kernel drops the pages of a file when it is opened, so only cached names can be out of date.
         time.sleep(1.2 * NAME_CACHE_S)
-        return True, "; ".join(sentences) or "no change was lost"
+        return True, is_torn, "; ".join(sentences) or "no change was lost"
 
     def on_fill(self, full: bool) -> int:
         """Fill or free the disk. Return how many operations have failed since the previous call."""

@@ -543,6 +543,8 @@ def _evidence_fields(links: Sequence[Link], evidence: Evidence) -> dict[str, Any
         fields["links"] = [list(link) for link in links]
     if evidence.detail:
         fields["detail"] = evidence.detail
+    if evidence.torn_write:
+        fields["torn_write"] = True
     if evidence.files:
         fields["files"] = [dict(file) for file in evidence.files]
     return fields

@@ -94,6 +94,10 @@ class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The distinct advice for the unexpected anomalies of all runs, and then the remarks."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that no run showed."""
+    details: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The lines that describe the findings of an adapter's search."""
+    accept: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The value of `accept` that covers those findings too."""
 
 
 def add_details(failure: FailedRun, expected: Expectation) -> FailedRun:

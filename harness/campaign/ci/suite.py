@@ -40,6 +40,7 @@ from ...api.settings import ANY
 from ...files.text import read_text, read_toml
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
 from ...run.planning.plan import resolve_plan
+from ..definition import parse_test_options
 from ..expect import parse_expected_anomalies
 from ..explore.branching.start import find_reason_against_branching
 from ..limits import GateTest
@@ -49,6 +50,12 @@ OWN_FILE = "chaos.toml"
 PROJECT = "pyproject.toml"
 SECTION = "tool.chaos"
 CORPUS = "chaos-corpus"
+NOT_IN_ADAPTER_SEARCH = {
+    **{key: key for key in ("expect", "nemesis", "schedule", "seeds", "situations", "repeat")},
+    "time_limit_ms": "time-limit",
+    "allow_unknown": "allow-unknown",
+}
+"""The key of each field that an `AdapterSearch` would ignore."""
 
 
 class Test(GateTest, frozen=True, kw_only=True):
@@ -62,7 +69,14 @@ class Test(GateTest, frozen=True, kw_only=True):
     schedule_file: str = ""
     """The file that `schedule` was read from, for the command that reproduces a failure."""
     explore: str | float | None = None
-    """If set, the test is a branching search of this duration instead of a series of seeds."""
+    """If set, the test is a search of this duration instead of a series of seeds."""
+
+
+class AdapterSearch(Test, frozen=True, kw_only=True):
+    """A test that sets `explore` for an adapter file on a real backend."""
+
+    given: frozenset[str]
+    """The fields that the entry sets. The search chooses the others."""
 
 
 class Suite(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
@@ -171,10 +185,19 @@ def split_command(command: str, at: str) -> list[str]:
 
 def _parse_suite_test_entry(given: Mapping[str, Any], at: str, folder: Path) -> Resolution[Test]:
     start = _make_test_with_default_options(given, at, folder)
-    given = _default_nemesis(given)
-    return _prefix_messages_with_test_name(
-        build_test_from_user_options(given, start, at=at, folder=folder), given
-    )
+    resolution = build_test_from_user_options(_default_nemesis(given), start, at=at, folder=folder)
+    test = resolution.test
+    is_adapter = registry.is_adapter_file_path(test.system) and not registry.is_simulated(test.backend)
+    if test.explore is not None and is_adapter:
+        fields = frozenset(parse_test_options(given, Test, at=at, folder=folder))
+        if unused := [key for field, key in NOT_IN_ADAPTER_SEARCH.items() if field in fields]:
+            raise UserError(
+                f"{at}: the search of an adapter chooses its own runs, and takes known findings in 'accept': "
+                f"remove '{unused[0]}', or remove 'explore'"
+            )
+        search: Test = AdapterSearch(**msgspec.structs.asdict(test), given=fields)
+        resolution = Resolution(search, resolution.choices, resolution.warnings)
+    return _prefix_messages_with_test_name(resolution, given)
 
 
 def _find_front_ends(given: Mapping[str, Any]) -> dict[str, FrontEnd]:
@@ -246,7 +269,7 @@ def _validate_suite(suite: Suite, path: Path) -> None:
             spec = test.to_run_spec()
             if test.explore is not None:
                 parse_duration_ms(str(test.explore), "explore")
-                if reason := find_reason_against_branching(spec):
+                if not isinstance(test, AdapterSearch) and (reason := find_reason_against_branching(spec)):
                     raise UserError(f"explore: {reason}: change the test, or remove 'explore'")
                 spec = msgspec.structs.replace(spec, nemesis="none")
             plan = resolve_plan(spec)

@@ -150,6 +150,19 @@ def rewind(log: Sequence[ops.Operation], rules: Rules, position: int, loss: Loss
     return Candidate(model, _remove_steps(loss, set(loss.positions) - model.pending.keys()))
 
 
+def remove_tears(log: Sequence[ops.Operation], candidate: Candidate) -> Candidate | None:
+    """Return the crash in which each torn file loses all its unsynced writes, or None if no file is torn."""
+    model, loss = candidate
+    torn = model.list_torn_files(loss)
+    match log[model.position - 1 : model.position + 1]:
+        case [ops.Write() as last, ops.Write() as following] if last.inode == following.inode:
+            torn.add(last.inode)  # The crash itself may divide a record.
+    writes = {at for at, step in model.pending.items() if step.is_write and step.operation.inode in torn}
+    if writes.issubset(loss.dropped):
+        return None
+    return Candidate(model, model.close_loss(Loss(tuple(writes.union(loss.dropped)))))
+
+
 def keep_steps(candidate: Candidate, positions: Collection[int]) -> Loss:
     """Return the loss in which the steps at these positions survive, as far as the model permits."""
     return candidate.model.close_loss(_remove_steps(candidate.loss, positions))

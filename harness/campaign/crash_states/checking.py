@@ -11,14 +11,14 @@ import msgspec
 
 from ...api import registry
 from ...api.checker import CheckContext
-from ...api.failures import Failure
+from ...api.failures import Failure, is_accepted
 from ...api.history.history import History
 from ...api.history.ops import NEMESIS, Op
 from ...api.results import Verdict
 from ...disk.trees import Tree, hash_tree, write_tree
 from ...run.checking.signatures import sign_results
 from ...run.stored.crash_state import Script
-from .candidates import Candidate, list_smaller_crashes
+from .candidates import Candidate, list_smaller_crashes, remove_tears
 from .recordings import Recording
 from .reopening import Observation, Reopener
 from .results import WRONG_DATA
@@ -37,9 +37,13 @@ class Assessment(NamedTuple):
     symptom: str = ""
     doubt: str = ""
     """Why the state could not be checked."""
+    is_torn: bool = False
+    """True if the symptom is attributed to a torn write."""
 
 
-def extend_history(events: Sequence[Op], crash_ns: int, node: str, observation: Observation) -> History:
+def extend_history(
+    events: Sequence[Op], crash_ns: int, node: str, observation: Observation, *, is_torn: bool = False
+) -> History:
     """Return the history in which the node loses power after `events`, starts again and is observed."""
     history = list(events)
     now_ns = crash_ns
@@ -53,7 +57,7 @@ def extend_history(events: Sequence[Op], crash_ns: int, node: str, observation: 
     position = len({op.value["fault"] for op in events if op.process == NEMESIS})
     fault = {"fault": position, "selector": node, "params": {}, "targets": [node], "verified": True}
     for type in ("invoke", "ok"):
-        append(NEMESIS, type, "power", value=fault)
+        append(NEMESIS, type, "power", value=fault | ({"torn_write": True} if is_torn else {}))
     for op in (op for op in last.values() if op.type == "invoke"):
         append(op.process, "info", op.f, key=op.key, error="the node lost power")
     for type in ("invoke", "ok"):
@@ -82,7 +86,7 @@ class StateChecker:
             system=spec.system, workload=spec.workload, config=spec.config, checkers=names
         )
         self._observations: dict[tuple[int, bool, bool], Observation] = {}
-        self._verdicts: dict[tuple[int, bytes], tuple[str, str]] = {}
+        self._verdicts: dict[tuple[int, bool, bytes], tuple[str, str]] = {}
         self.states: set[int] = set()
         """The hashes of the states that have been opened."""
         self.restart_s = 0.0
@@ -113,27 +117,44 @@ class StateChecker:
         return observation
 
     def _assess(self, candidate: Candidate, script: Script, observation: Observation) -> Assessment:
-        if failure := observation.failure:
-            return Assessment(
-                candidate, script, observation, "" if failure.doubt else failure.signature, _doubt(failure)
-            )
+        failure = observation.failure
+        is_torn = remove_tears(self.recording.log, candidate) is not None
+        assess = partial(Assessment, candidate, script, observation, is_torn=is_torn)
+        if failure is None:
+            return assess(*self._check_data(candidate, observation, is_torn))
+        # An accepted failure must not hide the wrong data that the store had returned before it.
+        has_read = len(observation.steps) >= len(script.reads)
+        if has_read and is_accepted(failure.signature, self.recording.plan.spec.accept):
+            symptom, _ = self._check_data(candidate, observation, is_torn)
+            if symptom:
+                return assess(symptom)
+        return assess("" if failure.doubt else failure.signature, _doubt(failure))
+
+    def _check_data(self, candidate: Candidate, observation: Observation, is_torn: bool) -> tuple[str, str]:
+        """Return the symptom and the doubt."""
         position = candidate.model.position
-        key = self.recording.count_events(position), repr(observation.steps).encode()
+        key = self.recording.count_events(position), is_torn, repr(observation.steps).encode()
         if key not in self._verdicts:
-            history = self.build_history(candidate, observation)
+            history = self.build_history(candidate, observation, is_torn=is_torn)
             results = [checker.check(history, self._context) for checker in self._checkers]
             if (spec := self.recording.plan.spec).accept:
                 results = sign_results(results, spec.workload, history, spec.accept)
             is_wrong = any(not anomaly.allowed for result in results for anomaly in result.anomalies)
             doubts = [each.reason for each in results if each.verdict is Verdict.UNKNOWN and not each.thin]
             self._verdicts[key] = (WRONG_DATA, "") if is_wrong else ("", "; ".join(map(str, doubts)))
-        return Assessment(candidate, script, observation, *self._verdicts[key])
+        return self._verdicts[key]
 
-    def build_history(self, candidate: Candidate, observation: Observation) -> History:
+    def build_history(
+        self, candidate: Candidate, observation: Observation, *, is_torn: bool = False
+    ) -> History:
         recording = self.recording
         position = candidate.model.position
         return extend_history(
-            recording.cut_history(position), recording.get_time(position), recording.node, observation
+            recording.cut_history(position),
+            recording.get_time(position),
+            recording.node,
+            observation,
+            is_torn=is_torn,
         )
 
     async def reduce(self, found: Assessment, has_time: Callable[[], bool]) -> tuple[Assessment, bool]:

@@ -44,6 +44,7 @@ def explain(recording: Recording, found: Assessment, notes: Sequence[str]) -> Cr
         notes=notes,
         timeline=build_timeline(recording.log, found.candidate, recording.get_time, acknowledgements),
         script=found.script,
+        is_torn=found.is_torn,
         hang_s=hang_s,
     )
 
@@ -88,6 +89,11 @@ def list_caveats(log: Sequence[ops.Operation], candidate: Candidate) -> Iterator
         )
     if loss.torn and not loss.zeroed:
         yield "a torn write needs a disk that is interrupted between two sectors or pages of one write"
+    if any(model.pending[at].is_write for at in loss.zeroed):
+        yield (
+            "the zeros need a file system that can store a file's new size before its data, "
+            "as ext4 does with its default options"
+        )
     for each in log[: model.position]:
         if isinstance(each, ops.Sync) and each.failed:
             yield f"an fsync of `{each.path}` had failed, and Linux does not write its pages again"

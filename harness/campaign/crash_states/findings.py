@@ -22,6 +22,7 @@ from ...api.results import Anomaly, TimelineEntry
 from ...api.schedule import Fault, Schedule
 from ...clusters.stored_secrets import MAX_BYTES
 from ...run.checking.check_run import check_and_explain
+from ...run.checking.signatures import select_disk_damage
 from ...run.planning.plan import Plan
 from ...run.recording import Phases, Recording
 from ...run.stored import store
@@ -44,7 +45,7 @@ def store_finding(
     `chaos check` and `chaos report` read it like any other.
     """
     node = plan.topology.founders[0].name
-    history = extend_history(events, state.time, node, observation)
+    history = extend_history(events, state.time, node, observation, is_torn=state.is_torn)
     main_ns = events[0].time if events else state.time
     earlier = plan.schedule.faults[: len({op.value["fault"] for op in events if op.process == NEMESIS})]
     at_ms = max([(state.time - main_ns) // 1_000_000, *(fault.at_ms for fault in earlier)])
@@ -88,7 +89,9 @@ def store_finding(
 def _add_cause(anomaly: Anomaly, state: CrashState) -> Anomaly:
     if signature := anomaly.data.get(ACCEPT_AS):
         # The earlier faults differ between recordings, and the next search must get the same signature.
-        data = {**anomaly.data, ACCEPT_AS: f"{signature.partition('@')[0]}@power"}
+        name, _, faults = signature.partition("@")
+        needed = sorted({"power", *select_disk_damage(faults.split("."))})
+        data = {**anomaly.data, ACCEPT_AS: f"{name}@{'.'.join(needed)}"}
         anomaly = msgspec.structs.replace(anomaly, data=data)
     entries = [TimelineEntry(state.time, sentence) for sentence in state.explanation]
     at = sum(entry.time <= state.time for entry in anomaly.story)

@@ -16,6 +16,7 @@ from ...api.results import Blame, Verdict
 from ...api.schedule import Fault, Schedule
 from ...disk import operations as ops
 from ...disk.losses import classify_path
+from ...run.checking.signatures import has_accepted_anomaly, list_faults, select_disk_damage
 from ...run.execution.execute import execute_spec
 from ...run.planning.plan import resolve_plan
 from ...run.recording import Interrupt, RunProgress
@@ -99,17 +100,20 @@ def _report_run(outcome: Outcome, ledger: Ledger) -> Found | None:
     ledger.result.error_kinds = sorted({*errors})
     ledger.result.faults = _list_felt_faults(outcome)
     anomaly = next((each for each in result.anomalies if each.blame is not Blame.HARNESS), None)
+    ledger.result.has_anomaly = anomaly is not None or has_accepted_anomaly(result.results)
     if anomaly is None:
         is_incomplete = result.problems or not _has_final_reads(outcome)
         if result.verdict is not Verdict.VALID and is_incomplete and not result.interrupted:
             ledger.doubt(result.reason or "", outcome.folder)
         return None
-    ledger.result.has_anomaly = True
     finding = _get_finding(outcome, identify_anomaly(anomaly))
     assert finding is not None
     cause = _find_cause(outcome, finding)
+    if finding.signature:
+        ledger.result.failures.add(cause)
     # A finding that needs only one of the run's other faults explains it too.
-    if ledger.count_if_known([cause, Cause(cause.symptom, cause.damage | {*ledger.result.faults})], "run"):
+    wider = msgspec.structs.replace(cause, damage=cause.damage | {*ledger.result.faults})
+    if ledger.count_if_known([cause, wider], "run"):
         return None
     *faults, _ = _list_faults(ledger.job)
     found = Found(cause, finding, str(outcome.folder))
@@ -199,7 +203,8 @@ def _find_cause(outcome: Outcome, finding: Finding) -> Cause:
     errors = {each.classify() for each in list_injected_errors(outcome.history)} if outcome.history else set()
     if finding.signature:
         return Cause(finding.signature, frozenset(errors))
-    return Cause(WRONG_DATA, frozenset(errors or _list_felt_faults(outcome)))
+    disk = select_disk_damage(list_faults(outcome.history) if outcome.history else ())
+    return Cause(WRONG_DATA, frozenset(errors or _list_felt_faults(outcome)), disk)
 
 
 def _list_felt_faults(outcome: Outcome) -> list[str]:

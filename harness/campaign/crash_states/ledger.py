@@ -67,6 +67,8 @@ class JobResult(msgspec.Struct, kw_only=True):
     found: list[Found] = []
     matches: list[tuple[Cause, int]] = []
     """The number of states and runs that each cause explains."""
+    failures: set[Cause] = set()
+    """The failures of states and runs, including those that a finding with another signature explains."""
     remarks: list[str] = []
     inconclusive: tuple[str, str | None] | None = None
     error: str = ""

@@ -16,6 +16,7 @@ from ...api.spec import Spec
 from ...api.workload import Invocation
 from ...disk import operations
 from ...disk.layer import LOG, read_summaries
+from ...run.checking.signatures import has_accepted_anomaly
 from ...run.planning.overtime import OVERTIME
 from ...run.planning.plan import Plan, resolve_plan
 from ...run.stored.crash_state import Script
@@ -149,7 +150,7 @@ class Recording:
         self.script = Script(tuple(map(_repeat, reads)), _repeat(probe) if probe else None)
         self.end_ns = probe.start if probe else final_ns
         """The time of the last crash point."""
-        if outcome.result.anomalies:
+        if outcome.result.anomalies or has_accepted_anomaly(outcome.result.results):
             # The later states would only repeat the run's own anomaly.
             faults = (op.time for op in self.history.faults if op.f in FAULTS)
             self.end_ns = min(self.end_ns, next(faults, self.end_ns))

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from ...api.failures import WRONG_DATA as WRONG_DATA
 from ..explore.pairs import Scope
 from ..runs import Finding
 
-WRONG_DATA = "wrong-data"
-"""The symptom of all anomalies of the checkers in a crash state, because one cause shows as several
-of them.
-"""
 MIN_STATES = 20
 """A search that checked fewer states is inconclusive."""
 NOT_REDUCED = "the state was not reduced completely, so some of these losses may be unnecessary"
@@ -20,7 +17,10 @@ class Cause(msgspec.Struct, frozen=True):
     """A symptom, and what it needs: the kinds of lost operation, of disk error or of fault."""
 
     symptom: str
+    """A failure's signature, or `WRONG_DATA` for the checkers' anomalies, of which one cause has several."""
     damage: frozenset[str] = frozenset()
+    disk: frozenset[str] = frozenset()
+    """What the signature of wrong data requires: a torn write, a disk error, or both."""
 
     def explains(self, other: Cause) -> bool:
         """Return True if `other` is the same finding.
@@ -33,6 +33,8 @@ class Cause(msgspec.Struct, frozen=True):
             return is_alike and bool(self.damage) and self.damage == other.damage
         if self.symptom != WRONG_DATA:
             return True
+        if not self.disk <= other.disk:
+            return False
         # A cause without damage would explain every state, although most losses also have causes of
         # their own.
         return self.damage <= other.damage if self.damage else not other.damage
@@ -47,6 +49,8 @@ class StateFinding(msgspec.Struct):
     error_runs: int = 0
     """The number of error runs that met the disk error of this cause. `error_hits` of them showed it."""
     error_hits: int = 0
+    signatures: list[str] = []
+    """The signatures of all failures with this cause, which a store may word in several ways."""
 
 
 class StateSearch(msgspec.Struct, kw_only=True):

@@ -15,17 +15,18 @@ from ...disk import operations as ops
 from ...disk.losses import classify_loss, classify_path
 from ...disk.operations import Loss
 from ...disk.trees import write_tree
+from ...run.checking.signatures import list_faults, select_disk_damage
 from ...run.stored import store
 from ..explore.worker_process import report_progress
 from ..runs import summarize_run
-from .candidates import generate_candidates, list_points, rewind
+from .candidates import generate_candidates, list_points, remove_tears, rewind
 from .checking import Assessment, StateChecker
 from .explanation import explain
 from .findings import store_finding
 from .ledger import Found, Ledger
 from .recordings import Recording, count_intact
 from .reopening import Reopener
-from .results import NOT_REDUCED, Cause
+from .results import NOT_REDUCED, WRONG_DATA, Cause
 
 RESTART_SHARE = 0.2
 """The share of the time for scripts with a restart, which cost a process each."""
@@ -132,7 +133,10 @@ class _Sampler:
                 )
                 return True
         damage = _list_damage(found)
-        causes = [Cause(found.symptom, damage), Cause(found.symptom, damage | self._list_errors(found))]
+        causes = [self._build_cause(found, each) for each in (damage, damage | self._list_errors(found))]
+        # Until a hang is confirmed, the machine may only have been busy.
+        if found.symptom != WRONG_DATA and not found.observation.timed_out:
+            self._ledger.result.failures.update(causes)
         if self._ledger.count_if_known(causes, (position, found.candidate.loss)):
             return True
         if sum(each.symptom == found.symptom for each in self._ledger.known) >= MAX_CAUSES:
@@ -143,6 +147,10 @@ class _Sampler:
         return False
 
     async def _report(self, found: Assessment) -> None:
+        if found.symptom == WRONG_DATA and (dropped := remove_tears(self._recording.log, found.candidate)):
+            # A plain loss must not get the signature of a torn write, even if no time is left to reduce it.
+            plain = await self._checker.check(dropped, restarts=found.script.restarts, is_fresh=True)
+            found = plain if plain.symptom == WRONG_DATA else found
         confirmed = await self._check_again(found)
         if confirmed.symptom != found.symptom:
             self._doubt(f"a crash state showed {found.symptom} twice, but not a third time")
@@ -162,7 +170,8 @@ class _Sampler:
             notes = [] if is_minimal else [NOT_REDUCED]
             if self._rules == "posix" and not await self._occurs_on_ext4(reduced):
                 notes.append(f"this state needs {DISK_MODEL.name}=posix: POSIX permits it, but ext4 does not")
-        second = self._store(reduced, notes)
+        # The least loss can look torn, although the violation needs no tear, and the reverse.
+        second = self._store(reduced._replace(is_torn=found.is_torn), notes)
         self._ledger.replace(first, second)
         for folder in {first.folder, second.folder}.difference(self._ledger.result.list_folders()):
             store.remove_run_directory(Path(folder))
@@ -177,8 +186,16 @@ class _Sampler:
             found.observation,
             partial(write_tree, model.crash(loss)),
         )
-        cause = Cause(found.symptom, _list_damage(found) or self._list_errors(found))
+        cause = self._build_cause(found, _list_damage(found) or self._list_errors(found))
+        if found.symptom != WRONG_DATA:
+            self._ledger.result.failures.add(cause)
         return Found(cause, summarize_run(outcome).anomalies[0], str(outcome.folder))
+
+    def _build_cause(self, found: Assessment, damage: frozenset[str]) -> Cause:
+        if found.symptom != WRONG_DATA:
+            return Cause(found.symptom, damage)
+        history = self._checker.build_history(found.candidate, found.observation, is_torn=found.is_torn)
+        return Cause(WRONG_DATA, damage, select_disk_damage(list_faults(history)))
 
     def _list_errors(self, found: Assessment) -> frozenset[str]:
         """Return the failed fsyncs before the crash, whose pages a state lacks even if it loses nothing."""

@@ -29,7 +29,7 @@ from .error_runs import ERROR_KINDS, Targets, plan_error_run
 from .jobs import run_job
 from .ledger import MAX_REDUCTION_S, Job, JobResult
 from .recordings import FAULTS, choose_fault_kind, plan_recording
-from .results import StateFinding, StateSearch
+from .results import Cause, StateFinding, StateSearch
 
 RATE = 200.0
 CLIENTS = (1, 1, 4)
@@ -88,6 +88,7 @@ class CrashStateSearch:
         self._slots = 1
         self._targets = Targets()
         self._error_runs: list[JobResult] = []
+        self._failures: set[Cause] = set()
         self._running: dict[int, _Running] = {}
         self._progress: dict[int, JobResult] = {}
         """The latest partial result of each running job, by its number."""
@@ -237,6 +238,7 @@ class CrashStateSearch:
         result.written_bytes += record.written_bytes
         result.files = sorted({*result.files, *record.files})
         result.remarks = list(dict.fromkeys([*result.remarks, *record.remarks]))
+        self._failures |= record.failures
         unused = []
         for cause, finding, folder in record.found:
             if any(each.cause.explains(cause) for each in result.found):
@@ -251,6 +253,9 @@ class CrashStateSearch:
                 )
         for each in result.found:
             each.states += sum(count for cause, count in record.matches if each.cause.explains(cause))
+            each.signatures = sorted(
+                {cause.symptom for cause in self._failures if each.cause.explains(cause)}
+            )
         if record.inconclusive is not None:
             result.unknown += 1
             unused += [record.inconclusive[1] or ""] if result.inconclusive else []

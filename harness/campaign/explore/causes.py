@@ -6,25 +6,11 @@ from collections.abc import Collection, Iterable
 
 from msgspec import UnsetType
 
+from ...faults.implied_kinds import includes_kinds
 from ..runs import Finding
 
 MAX_CAUSES = 5
 """How many findings of one name are kept. A setting that permits an anomaly has a cause for most faults."""
-IMPLIED_KINDS = {
-    "kill": ("stop",),
-    "crash-at": ("kill", "stop"),
-    "kill-at-file": ("kill", "stop"),
-    "power": ("kill", "stop"),
-    "power-at-file": ("power", "kill", "stop"),
-    "wipe": ("power", "kill", "stop"),
-}
-"""The kinds of fault that do whatever certain others do, and more."""
-
-
-def includes_kinds(injected: Iterable[str], needed: Iterable[str]) -> bool:
-    """Return True if faults of the `injected` kinds do all that faults of the `needed` kinds do."""
-    effects = {effect for kind in injected for effect in (kind, *IMPLIED_KINDS.get(kind, ()))}
-    return effects.issuperset(needed)
 
 
 def is_repeat(known: Finding, needed: Iterable[str], identity: str, injected: Iterable[str]) -> bool:

@@ -155,6 +155,7 @@ class KillAtFile(_AtOperation):
                 fault.site.report_error(f"fault {fault.position} ({self.name})", error)
             else:
                 detail = f"{when} {_describe_hit(hit)}; {evidence.detail}"
+                value |= {"torn_write": True} if evidence.torn_write else {}
                 fault.site.record("ok", kind.name, value | {"verified": evidence.verified, "detail": detail})
             finally:
                 fault.site.armed.pop(fault.position, None)

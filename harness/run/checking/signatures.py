@@ -2,7 +2,10 @@
 
 `nonlinearizable:register.stale-read@kill.pause` names the anomaly, the workload, the anomaly's kind if the
 checker tells kinds apart, and the faults of the run. Further faults do not cure a bug, so a signature also
-covers the runs that have more of them.
+covers the runs that have more of them, or harsher ones.
+
+A store that mishandles a torn write or a disk error shows different anomalies from run to run. One signature,
+such as `wrong-data:torn-write`, therefore accepts all of them, but only in the runs with that damage.
 """
 
 from __future__ import annotations
@@ -14,12 +17,17 @@ from fnmatch import fnmatchcase
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, SIGNATURE
+from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, SIGNATURE, WRONG_DATA
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
 from ...api.results import Anomaly, Result, Verdict
 from ...api.schedule import BEFORE_CRASH
 from ...api.spec import Spec
+from ...faults.implied_kinds import includes_kinds
+
+TORN_WRITE = "torn-write"
+DISK_DAMAGE = {TORN_WRITE: TORN_WRITE, "disk-error": "disk-error", "disk-full": "disk-error"}
+"""The name in a `WRONG_DATA` signature for each kind of fault that has one."""
 
 
 def has_signatures(spec: Spec) -> bool:
@@ -31,42 +39,76 @@ def has_signatures(spec: Spec) -> bool:
 
 
 def get_signature(anomaly: Anomaly) -> str:
-    return str(anomaly.data.get(SIGNATURE) or anomaly.data.get(ACCEPT_AS, ""))
+    """Return the signature that accepts the anomaly in later searches too."""
+    exact = str(anomaly.data.get(ACCEPT_AS, ""))
+    if damage := select_disk_damage(exact.partition("@")[2].split(".")):
+        return f"{WRONG_DATA}:{'.'.join(sorted(damage))}"
+    return str(anomaly.data.get(SIGNATURE) or exact)
+
+
+def select_disk_damage(faults: Iterable[str]) -> frozenset[str]:
+    return frozenset(DISK_DAMAGE[each] for each in faults if each in DISK_DAMAGE)
 
 
 def covers(pattern: str, signature: str) -> bool:
     """Return True if accepting `pattern` accepts the anomaly of a history that has this signature."""
-    (wanted, _, needed), (found, _, faults) = pattern.partition("@"), signature.partition("@")
-    return fnmatchcase(found, wanted) and {*needed.split(".")} <= {*faults.split("."), "", "*"}
+    (wanted, needed), (found, faults) = _parse(pattern), _parse(signature)
+    return fnmatchcase(found, wanted) and includes_kinds(faults | select_disk_damage(faults), needed)
+
+
+def _parse(signature: str) -> tuple[str, set[str]]:
+    """Return the pattern for the anomaly, and the faults."""
+    name, _, damage = signature.partition(":")
+    if name == WRONG_DATA:
+        return "*", {*damage.split(".")}
+    anomaly, _, faults = signature.partition("@")
+    return anomaly, {*faults.split(".")} - {"", "*"}
 
 
 def list_signatures(anomalies: Iterable[Anomaly]) -> list[str]:
-    """Return the shortest list of signatures that accepts these anomalies."""
+    """Return signatures that accept these anomalies, without those that the others make unnecessary."""
+    found = {(get_signature(each), str(each.data.get(ACCEPT_AS, ""))) for each in anomalies}
     needed: list[str] = []
-    for anomaly in sorted(anomalies, key=lambda each: len(get_signature(each))):
-        signature = get_signature(anomaly)
-        is_covered = ACCEPT_AS in anomaly.data and any(covers(each, signature) for each in needed)
-        if signature and signature not in needed and not is_covered:
+    # An anomaly that also occurs on an undamaged disk is no reason to accept all others on a damaged one.
+    for signature, exact in sorted(found, key=_rank):
+        if signature and not (exact and any(covers(each, exact) for each in needed)):
             needed.append(signature)
     return sorted(needed)
+
+
+def _rank(signatures: tuple[str, str]) -> tuple[bool, int, str]:
+    signature, _ = signatures
+    return signature.startswith(f"{WRONG_DATA}:"), len(signature), signature
+
+
+def list_faults(history: History) -> set[str]:
+    """Return the kinds of a run's faults, with `TORN_WRITE` if a power loss has torn a write."""
+    events = [
+        op
+        for op in history.injected_faults
+        if op.type == "ok" and op.f in fault_kinds() and not op.value.get("params", {}).get(BEFORE_CRASH)
+    ]
+    return {op.f for op in events} | {TORN_WRITE for op in events if op.value.get("torn_write")}
+
+
+def has_accepted_anomaly(results: Iterable[Result]) -> bool:
+    return any(each.allowed and ACCEPT_AS in each.data for result in results for each in result.anomalies)
 
 
 def sign_results(
     results: Sequence[Result], workload: str, history: History, accepted: Collection[str]
 ) -> list[Result]:
     """Give each violation its signature, and allow those that are accepted."""
-    faults = {
-        op.f
-        for op in history.injected_faults
-        if op.type == "ok" and op.f in fault_kinds() and not op.value.get("params", {}).get(BEFORE_CRASH)
-    }
+    faults = list_faults(history)
 
     def sign(anomaly: Anomaly) -> Anomaly:
         if anomaly.allowed or SIGNATURE in anomaly.data:
             return anomaly
         label = re.sub(r"\W+", "-", str(anomaly.data.get("label", "")))
         kind = "" if label in ("", anomaly.name) else f".{label}"
-        signature = f"{anomaly.name}:{workload}{kind}@{'.'.join(sorted(faults))}".removesuffix("@")
+        # In this workload, chance decides whether the update that a store loses is a deletion.
+        name = "lost-write" if (anomaly.name, workload) == ("resurrected-delete", "storage") else anomaly.name
+        signature = f"{name}:{workload}{kind}@{'.'.join(sorted(faults))}".removesuffix("@")
         is_accepted = any(covers(each, signature) for each in accepted)
         return replace(anomaly, allowed=is_accepted, data={**anomaly.data, ACCEPT_AS: signature})
 

@@ -48,6 +48,8 @@ class CrashState(msgspec.Struct, frozen=True, kw_only=True):
     notes: list[str] = []
     timeline: list[FileEvent]
     script: Script
+    is_torn: bool = False
+    """True if the violation is attributed to a torn write, which determines the signature of wrong data."""
     hang_s: float = 0.0
     """How long the search waited for a store that hangs on this state, or 0 for another violation."""
     version: int = 1

@@ -16,7 +16,8 @@ def inject(*kinds):
     writer = HistoryWriter(None, lambda: 0)
     for number, kind in enumerate(kinds):
         for type in ("invoke", "ok"):
-            writer.append(NEMESIS, type, kind, value={"fault": number, "targets": ["n1"], "params": {}})
+            value = {"fault": number, "targets": ["n1"], "params": {}, "torn_write": kind == "tear"}
+            writer.append(NEMESIS, type, "power" if kind == "tear" else kind, value=value)
     return writer.to_history()
 
 
@@ -37,6 +38,12 @@ def sign(labels, faults, accepted=()):
         (f"{STALE}@kill", ["stale-read"], [], "invalid"),
         (f"{STALE}@kill.pause", ["stale-read"], ["kill"], "invalid"),
         ("nonlinearizable:*@power", ["lost-write"], ["power"], "valid"),
+        (f"{STALE}@kill", ["stale-read"], ["power"], "valid"),
+        (f"{STALE}@power", ["stale-read"], ["kill"], "invalid"),
+        ("wrong-data:torn-write", ["lost-write", "stale-read"], ["kill", "tear"], "valid"),
+        ("wrong-data:torn-write", ["lost-write"], ["power", "disk-error"], "invalid"),
+        ("wrong-data:disk-error", ["lost-write"], ["disk-full"], "valid"),
+        ("wrong-data:disk-error", ["lost-write"], ["tear"], "invalid"),
     ],
 )
 def test_signature_accepts_only_its_kind_under_its_faults(accepted, labels, faults, verdict):
@@ -46,6 +53,13 @@ def test_signature_accepts_only_its_kind_under_its_faults(accepted, labels, faul
 def test_list_omits_what_another_signature_covers():
     found = [*sign(["stale-read", "lost-write"], ["kill"]).anomalies, *sign(["stale-read"], []).anomalies]
     assert list_signatures(found) == ["nonlinearizable:register.lost-write@kill", STALE]
+
+
+def test_disk_damage_is_listed_only_for_anomalies_that_need_it():
+    stale = [*sign(["stale-read"], ["tear"]).anomalies, *sign(["stale-read"], []).anomalies]
+    assert list_signatures(stale) == [STALE]
+    lost = [*sign(["lost-write"], ["tear"]).anomalies, *sign(["lost-update"], ["stop", "tear"]).anomalies]
+    assert list_signatures([*stale, *lost]) == [STALE, "wrong-data:torn-write"]
 
 
 @pytest.mark.parametrize(

@@ -7,9 +7,10 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
+from ....faults.implied_kinds import includes_kinds
 from ....run.stored.reproduction import Reproduction
 from ...runs import Finding
-from ..causes import MAX_CAUSES, includes_kinds, is_repeat, may_stand_for, shows_again
+from ..causes import MAX_CAUSES, is_repeat, may_stand_for, shows_again
 from ..journal import BatchRecord
 from ..search import Exploration
 from ..steps import PRIMITIVES, Steps, list_fault_kinds

@@ -72,14 +72,29 @@ def test_search_begins_with_short_runs_and_prints_what_accepts_its_finding(invok
     assert CliRunner().invoke(chaos, check).exit_code == 0
 
 
-def test_run_adopts_the_setting_that_a_feature_needs(invoke, monkeypatch):
+@pytest.fixture
+def slow_keys(monkeypatch):
     async def try_features(self, cluster, config, capabilities):
         remedy = {"redis.timeout.ms": 4_321}
         error = "" if config.items() >= remedy.items() else "too slow"
         return [Feature("keys", frozenset({"key-value"}), error, remedy)]
 
     monkeypatch.setattr(type(registry.load("protocols", "redis")), "try_features", try_features)
-    done = invoke("test --workload write-once --time-limit 1 --rate 100")
+
+
+@pytest.mark.usefixtures("slow_keys")
+def test_suite_adopts_the_setting_that_a_feature_needs(invoke):
+    entry = 'name = "a"\nsystem = "project/store.toml"\nworkload = "write-once"\ntime-limit = 1\nrate = 100'
+    Path("chaos.toml").write_text(f"[[tests]]\n{entry}")
+    done = CliRunner().invoke(chaos, ["ci", "--jobs", "1"])
+    assert done.exit_code == 0, done.output
+    assert "test 'a': using --set redis.timeout.ms=4321" in done.output
+
+
+@pytest.mark.usefixtures("slow_keys")
+@pytest.mark.parametrize("options", ["", "--seeds 2 --jobs 1"])
+def test_run_adopts_the_setting_that_a_feature_needs(invoke, options):
+    done = invoke(f"test --workload write-once --time-limit 1 --rate 100 {options}")
     assert done.exit_code == 0, done.output
     assert "using --set redis.timeout.ms=4321: too slow" in done.output
 

@@ -14,7 +14,9 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.crash_states import jobs, recordings, reopening, sampling
 from chaos_harness.harness.campaign.crash_states.checking import StateChecker
 from chaos_harness.harness.campaign.crash_states.results import NOT_REDUCED
+from chaos_harness.harness.run.checking.signatures import list_signatures
 from chaos_harness.harness.run.stored.crash_state import read_crash_state
+from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
 from tests.command_line import invoke, spawn
 from tests.harness.disk.conftest import fuse  # noqa: F401
 
@@ -114,6 +116,22 @@ def test_write_after_a_bad_recovery_is_read_after_another_restart(search, monkey
     monkeypatch.setattr(sampling, "RESTART_SHARE", 1)
     [(_, _, folder)] = search("keeps-torn-tail").found
     assert read_crash_state(Path(folder)).script.restarts
+
+
+def test_accepted_torn_log_does_not_hide_a_missing_fsync(search, monkeypatch):
+    def list_found(bug, accept=()):
+        outcomes = [load_stored_run_outcome(Path(each.folder)) for each in search(bug, accept).found]
+        return tuple(list_signatures(each for outcome in outcomes for each in outcome.result.anomalies))
+
+    monkeypatch.setattr(sampling, "RESTART_SHARE", 1)
+    monkeypatch.setattr(jobs.Ledger, "has_time", lambda ledger: not ledger.result.found)
+    torn = list_found("keeps-torn-tail")
+    assert torn == ("wrong-data:torn-write",)
+    assert list_found("keeps-torn-tail", torn) == ()
+    for accept in (torn, ()):
+        assert {each.partition(":")[2] for each in list_found("unsynced-compaction", accept)} == {
+            "storage@power"
+        }
 
 
 def test_loss_in_the_second_recovery_of_a_complete_copy_is_a_finding(search):
