@@ -84,6 +84,8 @@ class AiokafkaLog:
         """Whether `read_committed` consumers compare end offsets with a fetch (see `stable_offsets`)."""
         self.extends_joins = False
         """Whether JoinGroup may take longer than other requests (see `join_timeout`)."""
+        self.grows_topics = False
+        """Whether to add the missing partitions to a topic that the server already has."""
         self._has_fields = bool(self._config.get(RECORD_FIELDS.name))
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
@@ -121,6 +123,10 @@ class AiokafkaLog:
                 ):
                     return
                 listed = len(client.cluster.partitions_for_topic(topic) or ())
+                if 0 < listed < partitions and self.grows_topics:
+                    request = CreatePartitionsRequest([(topic, (partitions, None))], _TOPIC_REQUEST_MS, False)
+                    with contextlib.suppress(UserError, *_TRANSIENT):
+                        await _request_partitions(client, request)
                 if 0 < listed < partitions and clock() > deadline_s:
                     raise UserError(
                         f"CreateTopics requested {partitions} partitions of '{topic}', but Metadata lists "

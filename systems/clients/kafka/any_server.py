@@ -115,6 +115,7 @@ class KafkaProtocol(WireProtocol):
         log.adapt_topic_config = lambda given: {**given, **_parse_topic_config(config)}
         log.negotiates_init = True
         log.extends_joins = True
+        log.grows_topics = True
         log.verifies_end_offsets = self._uses_transactions
         return log
 

@@ -126,6 +126,20 @@ def test_existing_topic_with_fewer_partitions_is_named():
 
 
 @pytest.mark.long
+def test_existing_topic_of_an_adapter_gets_its_missing_partitions():
+    async def work(_, simulated):
+        log = simulated.log(PROBE_HOST)
+        log.grows_topics = True
+        await log.create_topic("input", partitions=3, replication_factor=3)
+        consumer = await log.consumer()
+        added = TopicPartition("input", 2)
+        assert await consumer.end_offsets([added]) == {added: 0}
+        await consumer.close()
+
+    on_brokers(work)
+
+
+@pytest.mark.long
 def test_error_that_the_client_retries_is_named(monkeypatch):
     reject(monkeypatch, "JoinGroup", 14)
     records, groups, transactions = find_errors()
