@@ -9,6 +9,7 @@ from aiokafka.protocol.group import JoinGroupRequest
 from msgspec.structs import replace
 
 from chaos_harness import UserError
+from chaos_harness.harness.api.capabilities import TopicPartition
 from chaos_harness.harness.api.events import get_event_kind
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.pinning import restrict_cluster
