@@ -201,7 +201,8 @@ def describe_signatures(result: Mapping[str, Any]) -> list[str]:
         for key in (SIGNATURE, ACCEPT_AS)
         if (signature := (anomaly.get("data") or {}).get(key))
     )
-    return list(dict.fromkeys(lines))
+    masked = (f"{each} (fails the run once the others are accepted)" for each in result.get("masked") or ())
+    return [*dict.fromkeys(lines), *masked]
 
 
 def describe_flaws(result: Mapping[str, Any]) -> list[str]:

@@ -156,6 +156,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """True if the machine gave the nodes or the clients too little time in the final phase."""
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because the overload can explain them."""
+    masked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The signatures of the wrong replies that are only remarks until the anomalies are accepted."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that the run did not show."""
 
@@ -231,9 +233,13 @@ def compute_verdict(
     has_anomaly = any(result.verdict is Verdict.INVALID for result in results)
     if signs:
         results = sign_results(results, context.workload, history, accepted)
+    masked: set[str] = set()
     if has_anomaly:
         # An accepted anomaly must not let a wrong reply pass the gate with it.
         is_waived = all(result.verdict is not Verdict.INVALID for result in results)
+        if signs and not is_waived:
+            replies = (each for each in failures if each.kind == IMPOSSIBLE_REPLY and each.may_be_symptom)
+            masked = {each.signature for each in replies if not (each.excuse or each.doubt)} - {*accepted}
         # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
         excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"
         failures = [
@@ -298,6 +304,7 @@ def compute_verdict(
         warnings=tuple(warnings),
         is_overloaded=context.is_overloaded or msgspec.UNSET,
         unproven=unproven or msgspec.UNSET,
+        masked=tuple(sorted(masked)) or msgspec.UNSET,
         remarks=tuple(remarks),
     )
 
