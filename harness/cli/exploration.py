@@ -126,18 +126,21 @@ def write_reports(
 ) -> tuple[list[Described], str]:
     """Write the reports and the page, and set `accept` and `page`. Return the findings and the verdict."""
     anomalies: list[Anomaly] = []
+    unreduced: list[Anomaly] = []
     masked: list[str] = []
+    pairs = zip(exploration.found, exploration.reproductions, strict=False)
+    whole_runs = {folder for (_, folder), reproduction in pairs if not reproduction.is_minimal}
     # One run is kept per anomaly. Test whether a setting caused it, and rewrite its report.
     for folder in dict.fromkeys(folder for _, folder in exploration.found if folder):
         origin = f"found by a search of {format_count(exploration.runs, 'run')} (chaos explore)"
         outcome = load_stored_run_outcome(Path(folder))
         try_write_report(Path(folder), outcome, origin=origin)
         if outcome and has_signatures(spec):
-            anomalies += outcome.result.anomalies
+            (unreduced if folder in whole_runs else anomalies).extend(outcome.result.anomalies)
             masked += outcome.result.masked or ()
     states = exploration.crash_states.found if exploration.crash_states and has_signatures(spec) else []
     exploration.accept = sorted(
-        {*list_signatures(anomalies), *masked}.union(*(each.signatures for each in states))
+        {*list_signatures(anomalies, unreduced), *masked}.union(*(each.signatures for each in states))
     )
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))

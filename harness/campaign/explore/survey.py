@@ -32,7 +32,7 @@ from .search import Cell, Exploration
 from .triggers import Options, choose_step, describe_trigger, list_options
 from .workers import open_job_executor
 
-BUDGET_SHARE = 0.5
+BUDGET_SHARE = 2 / 3
 """No short run starts after this share of the budget, so that the deeper search has the rest."""
 NEMESES = ("kill", "partition", "lost-responses", "pause", "power")
 CALM = "none"

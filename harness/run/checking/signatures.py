@@ -25,6 +25,8 @@ from ...api.schedule import BEFORE_CRASH
 from ...api.spec import Spec
 from ...faults.implied_kinds import includes_kinds
 
+SEVERAL = "several"
+"""Stands for any two or more kinds of fault, if it is unknown which of them an anomaly needs."""
 TORN_WRITE = "torn-write"
 DISK_DAMAGE = {TORN_WRITE: TORN_WRITE, "disk-error": "disk-error", "disk-full": "disk-error"}
 """The name in a `WRONG_DATA` signature for each kind of fault that has one."""
@@ -53,6 +55,8 @@ def select_disk_damage(faults: Iterable[str]) -> frozenset[str]:
 def covers(pattern: str, signature: str) -> bool:
     """Return True if accepting `pattern` accepts the anomaly of a history that has this signature."""
     (wanted, needed), (found, faults) = _parse(pattern), _parse(signature)
+    if len(faults - {TORN_WRITE}) > 1:
+        needed.discard(SEVERAL)
     return fnmatchcase(found, wanted) and includes_kinds(faults | select_disk_damage(faults), needed)
 
 
@@ -65,9 +69,13 @@ def _parse(signature: str) -> tuple[str, set[str]]:
     return anomaly, {*faults.split(".")} - {"", "*"}
 
 
-def list_signatures(anomalies: Iterable[Anomaly]) -> list[str]:
-    """Return signatures that accept these anomalies, without those that the others make unnecessary."""
+def list_signatures(anomalies: Iterable[Anomaly], unreduced: Iterable[Anomaly] = ()) -> list[str]:
+    """Return signatures that accept these anomalies, without those that the others make unnecessary.
+
+    The `unreduced` ones come from runs with arbitrary faults, which the next search would not repeat.
+    """
     found = {(get_signature(each), str(each.data.get(ACCEPT_AS, ""))) for each in anomalies}
+    found |= {(_widen(each), str(each.data.get(ACCEPT_AS, ""))) for each in unreduced}
     needed: list[str] = []
     # An anomaly that also occurs on an undamaged disk is no reason to accept all others on a damaged one.
     for signature, exact in sorted(found, key=_rank):
@@ -76,9 +84,20 @@ def list_signatures(anomalies: Iterable[Anomaly]) -> list[str]:
     return sorted(needed)
 
 
-def _rank(signatures: tuple[str, str]) -> tuple[bool, int, str]:
+def _widen(anomaly: Anomaly) -> str:
+    exact = str(anomaly.data.get(ACCEPT_AS, ""))
+    wide = f"{exact.partition('@')[0]}@{SEVERAL}"
+    return wide if exact == get_signature(anomaly) and covers(wide, exact) else get_signature(anomaly)
+
+
+def _rank(signatures: tuple[str, str]) -> tuple[bool, bool, int, str]:
     signature, _ = signatures
-    return signature.startswith(f"{WRONG_DATA}:"), len(signature), signature
+    return (
+        signature.startswith(f"{WRONG_DATA}:"),
+        signature.endswith(f"@{SEVERAL}"),
+        len(signature),
+        signature,
+    )
 
 
 def list_faults(history: History) -> set[str]:

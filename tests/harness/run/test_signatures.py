@@ -1,13 +1,18 @@
 """The anomalies of a history that are no violations: accepted ones, and those of a missing feature."""
 
+from functools import partial
+from itertools import count
+
 import pytest
 
 from chaos_harness.harness.api.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.failures import Failure
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.run.checking.signatures import list_signatures, sign_results
+from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 STALE = "nonlinearizable:register.stale-read"
 
@@ -37,6 +42,9 @@ def sign(labels, faults, accepted=()):
         (f"{STALE}@kill", ["stale-read"], ["pause"], "invalid"),
         (f"{STALE}@kill", ["stale-read"], [], "invalid"),
         (f"{STALE}@kill.pause", ["stale-read"], ["kill"], "invalid"),
+        (f"{STALE}@several", ["stale-read"], ["kill", "pause"], "valid"),
+        (f"{STALE}@several", ["stale-read"], ["kill", "kill"], "invalid"),
+        (f"{STALE}@several", ["stale-read"], ["tear"], "invalid"),
         ("nonlinearizable:*@power", ["lost-write"], ["power"], "valid"),
         (f"{STALE}@kill", ["stale-read"], ["power"], "valid"),
         (f"{STALE}@power", ["stale-read"], ["kill"], "invalid"),
@@ -53,6 +61,27 @@ def test_signature_accepts_only_its_kind_under_its_faults(accepted, labels, faul
 def test_list_omits_what_another_signature_covers():
     found = [*sign(["stale-read", "lost-write"], ["kill"]).anomalies, *sign(["stale-read"], []).anomalies]
     assert list_signatures(found) == ["nonlinearizable:register.lost-write@kill", STALE]
+
+
+def test_unreduced_finding_is_widened_unless_it_is_known():
+    unreduced = sign(["stale-read", "lost-write"], ["partition", "pause"]).anomalies
+    assert list_signatures(sign(["stale-read"], ["partition"]).anomalies, unreduced) == [
+        "nonlinearizable:register.lost-write@several",
+        f"{STALE}@partition",
+    ]
+
+
+def test_listed_signatures_include_a_reply_that_the_anomaly_masks():
+    writer = HistoryWriter(None, count().__next__)
+    writer.append(0, "invoke", "read", key="x")
+    writer.append(0, "ok", "read", key="x", value=1)
+    reply = Failure(kind="impossible-reply", node="", time=2, summary="", cause="time", may_be_symptom=True)
+    arguments = writer.to_history(), CheckContext(workload="register"), ["linearizable"]
+    check = partial(compute_verdict, *arguments, scheduled=None, strict=False, failures=[reply], signs=True)
+    first = check()
+    assert first.masked == ("impossible-reply:time",)
+    assert check(accepted=list_signatures(first.anomalies)).verdict == "invalid"
+    assert check(accepted=[*list_signatures(first.anomalies), *first.masked]).verdict == "valid"
 
 
 def test_disk_damage_is_listed_only_for_anomalies_that_need_it():
