@@ -41,10 +41,8 @@ class SearchProgress:
             self._announced.add((finding.identity, folder))
             self._progress.clear()
             place = f": stored {shorten_path(folder)}" if folder else ""
-            click.echo(
-                f"chaos: found {finding.signature or finding.name} at {self._budget.elapsed_seconds:.0f} s{place}",
-                err=True,
-            )
+            name = finding.signature or finding.name
+            click.echo(f"chaos: found {name} at {self._budget.elapsed_seconds:.0f} s{place}", err=True)
         return self._fail_fast and self._has_found
 
 
