@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Container, Iterator
 
-from ..adapters.single_file.misspellings import MIN_SIMILARITY, list_unread_settings
+from ..adapters.single_file.misspellings import MIN_SIMILARITY, VARIABLES, list_unread_settings
 from ..api import registry
 from ..api.fault_kind import STEP
 from ..api.other_names import suggest_name
@@ -65,6 +65,8 @@ def describe_unused_settings(name: str, driver: str = "") -> Iterator[str]:
             f"did you mean '{near[0]}'?" if near else "remove it, or pass it to the server as a placeholder"
         )
         hint = suggest_name("setting", setting, known) or hint
+        if setting in VARIABLES.split():
+            hint = "it is a key of the adapter, so move it out of `settings`, to the top of the file"
         yield f"{system.adapter.path.name}: nothing uses the setting '{setting}': {hint}"
 
 

@@ -142,6 +142,9 @@ def _anchor_driver(command: str, folder: Path) -> str:
 
 def _reject_unquoted_names(given: dict[str, Any]) -> None:
     """Raise `UserError` for a name such as sql.user, which TOML reads as a table."""
+    if isinstance(table := given.get("guarantee"), dict):
+        for name in table:
+            raise UserError(f'guarantee.{name} is a setting: write "guarantee.{name}" below [settings]')
     for key in ("settings", "config_files"):
         for name, value in given[key].items() if isinstance(given.get(key), dict) else ():
             parts, inner = [name], value

@@ -116,6 +116,7 @@ def test_other_ports_avoid_the_fixed_ones(plan):
         ('config_files = {a = "", "a/b" = ""}', "both a file and a directory"),
         ('config_files.a.conf = ""', 'in quotes, as in "a.conf"'),
         ("settings.redis.timeout.ms = 5", 'in quotes, as in "redis.timeout.ms"'),
+        ('guarantee.order = "none"', 'write "guarantee.order" below'),
     ],
 )
 def test_invalid_definition(plan, text, error):

@@ -46,6 +46,12 @@ def test_only_unused_settings_get_a_warning(write):
 
 
 @pytest.mark.long
+def test_key_below_settings_gets_its_place(write):
+    (warning,) = describe_unused_settings(str(write("[settings]\nnodes = 5")))
+    assert "to the top of the file" in warning
+
+
+@pytest.mark.long
 def test_unsafe_setting_in_the_file_counts_like_an_option(write):
     def find(text, **settings):
         system = str(write(text, "kafka"))
