@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError
 from ...harness.api.events import Event
@@ -25,6 +24,7 @@ from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
 from ..broker.observation.situations import list_excluded_situations
+from ..clients.bundled import BundledServer
 from . import membership
 from .actions import ACTIONS, run_action
 from .events import EVENTS
@@ -68,10 +68,11 @@ are no more frequent per second than elsewhere.
 """
 
 
-class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
+class ApacheKafkaSystem(BundledServer, KafkaSystem):
     """Adapter for Apache Kafka, registered as `kafka` in the `chaos.systems` entry point group."""
 
-    name = "kafka"
+    name = protocol_name = "kafka"
+    server_role = "broker"
     client_module = "aiokafka"
     module = "chaos_harness.systems.apache_kafka.node"
     description = (
@@ -245,12 +246,10 @@ class ApacheKafkaSystem(ExternalSystem, KafkaSystem):
 
         return describe_cluster(bootstrap, login, topic, broker_keys, topic_keys)
 
-    async def is_healthy(self, cluster: Cluster) -> bool:
-        """Return True if every broker reports that all brokers are in service and all replicas are in
-        sync.
-        """
+    async def check_installation(self, cluster: Cluster) -> str:
+        """Wait until no broker is fenced. Other servers need not list all their nodes in Metadata."""
         health = await query_broker_health(cluster)
-        return all(each is not None and each.all_in_service and each.all_in_sync for each in health)
+        return "" if all(each and each.all_in_service for each in health) else "a broker is not in service"
 
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None

@@ -27,8 +27,8 @@ class _Probe(NamedTuple):
 
 class BundledServer(ExternalSystem):
     protocol_name: ClassVar[str]
-    helper_role: ClassVar[str] = ""
-    """The role of the nodes that hold no data."""
+    server_role: ClassVar[str] = ""
+    """The role of the nodes that serve the protocol, if the cluster also has other nodes."""
     _probe: _Probe | None = None
 
     def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
@@ -36,7 +36,7 @@ class BundledServer(ExternalSystem):
         return {}
 
     async def check_installation(self, cluster: Cluster) -> str:
-        """Return what the cluster lacks that no client can see, or an empty string."""
+        """Return what the cluster lacks that the protocol cannot know about, or an empty string."""
         return ""
 
     async def is_healthy(self, cluster: Cluster) -> bool:
@@ -48,10 +48,9 @@ class BundledServer(ExternalSystem):
             self._probe = _Probe(cluster, registry.load("protocols", self.protocol_name), asyncio.Lock())
         _, protocol, lock = self._probe
         config = fill_default_settings(protocol, self.get_protocol_settings(cluster))
+        servers = [
+            name for name in cluster.members if self.server_role in ("", cluster.topology.get_node(name).role)
+        ]
         async with lock:
-            servers = [
-                name for name in cluster.members if cluster.topology.get_node(name).role != self.helper_role
-            ]
-            return _ADAPTER_HINT.sub(
-                "", await protocol.check_health(restrict_cluster(cluster, servers), config)
-            )
+            lacking = await protocol.check_health(restrict_cluster(cluster, servers), config)
+        return _ADAPTER_HINT.sub("", lacking)

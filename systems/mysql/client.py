@@ -8,10 +8,11 @@ from functools import partial
 from typing import Any
 
 from ...harness.api.cluster import Cluster
-from ..clients.mysql.database import MYSQL
+from ..clients.mysql.any_server import MySqlProtocol
 from ..clients.sql.client import SqlClient
+from ..clients.sql.configured import describe_database
 from ..clients.sql.database import ITEMS
-from .connection import connect
+from .connection import connect, get_login
 
 
 class MySqlClient(SqlClient):
@@ -20,9 +21,10 @@ class MySqlClient(SqlClient):
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any], node: str) -> None:
         self.node, self._password = node, cluster.credentials.password
         self._others = [cluster.address(name, client=host) for name in cluster.members if name != node]
-        super().__init__(
-            MYSQL, partial(connect, cluster.address(node, client=host), config["isolation"], self._password)
-        )
+        protocol = MySqlProtocol()
+        settings = protocol.fill_settings({**config, **get_login(cluster)})
+        address = cluster.address(node, client=host)
+        super().__init__(describe_database(settings), partial(protocol.open, address, settings))
 
     async def prepare(self, initial: Mapping[str, Any] | None = None) -> None:
         """Prepare the table, and wait until the other nodes of a Galera cluster have applied that."""

@@ -5,9 +5,15 @@ from __future__ import annotations
 import asyncio
 from contextlib import closing
 
+from ...harness.api.cluster import Cluster
 from ..clients.mysql.database import CONNECT_S, MySqlConnection, open_connection
 from ..clients.mysql.database import ERRORS as ERRORS
 from . import DATABASE, USER
+
+
+def get_login(cluster: Cluster) -> dict[str, str]:
+    """Return the settings with which the protocol's connections log in."""
+    return {"sql.user": USER, "sql.password": cluster.credentials.password, "sql.database": DATABASE}
 
 
 async def connect(

@@ -16,7 +16,7 @@ from ...harness.api.settings import Value
 from ...harness.api.topology import CLIENT_HOST_PREFIX, NodeInfo, Topology
 from ..clients.bundled import BundledServer
 from ..clients.sql.client import CAPABILITIES
-from . import DATABASE, GALERA_PORTS, USER
+from . import GALERA_PORTS
 from .events import RecoveredPosition, State
 from .settings import FLUSH, INNODB_SETTINGS, MARIADB, MARIADB_SETTINGS, MYSQL, describe_guarantees
 
@@ -38,7 +38,9 @@ class _InnoDbSystem(BundledServer):
         self.require_client_library()
 
     def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
-        return {"sql.user": USER, "sql.password": cluster.credentials.password, "sql.database": DATABASE}
+        from .connection import get_login
+
+        return get_login(cluster)
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         slot = host.removeprefix(CLIENT_HOST_PREFIX)

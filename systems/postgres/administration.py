@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import Any
 
 import asyncpg
 
 from ...harness.api.cluster import Cluster, Evidence
 from ..clients.postgres import IS_STANDBY
+from ..clients.postgres.any_server import PostgresProtocol
 from . import PROMOTED
-from .connection import PROMOTE, connect
+from .connection import PROMOTE, connect, get_login
 from .system import PostgresSystem
 
 HOST = "harness"
@@ -43,6 +45,14 @@ async def promote_standby(cluster: Cluster, node: str) -> Evidence:
     except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError) as error:
         return Evidence(False, f"{node} was not promoted: {type(error).__name__}: {error}")
     return Evidence(bool(promoted), f"{node} {'is' if promoted else 'did not become'} the primary")
+
+
+async def read_wall_clock(cluster: Cluster, node: str) -> float:
+    protocol = PostgresProtocol()
+    address = cluster.address(node, client=HOST)
+    with closing(await protocol.open(address, protocol.fill_settings(get_login(cluster)))) as connection:
+        ((seconds,),) = await connection.fetch("SELECT extract(epoch FROM clock_timestamp())")
+    return float(seconds)
 
 
 async def _connect_to_node(cluster: Cluster, node: str) -> Any:

@@ -7,10 +7,17 @@ from typing import Any, Literal
 
 import asyncpg
 
+from ...harness.api.cluster import Cluster
+
 USER, DATABASE = "chaos", "postgres"
 CONNECT_S = 2.0
 PROMOTE = "SELECT pg_promote(true, 10)"
 ServerRole = Literal["any", "primary", "standby"]
+
+
+def get_login(cluster: Cluster) -> dict[str, str]:
+    """Return the settings with which the protocol's connections log in."""
+    return {"sql.user": USER, "sql.password": cluster.credentials.password, "sql.database": DATABASE}
 
 
 async def connect(places: Sequence[tuple[str, int]], wanted: ServerRole = "any", password: str = "") -> Any:

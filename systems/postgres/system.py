@@ -14,6 +14,7 @@ from ...harness.api.node import NodeEvent
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.system import Change, ClusterView
 from ...harness.api.topology import NodeInfo, Topology
+from ...harness.api.wire_protocol import PROBE_TIMEOUT
 from ...harness.nodes.external import STATE
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ..clients.bundled import BundledServer
@@ -80,30 +81,15 @@ class PostgresSystem(BundledServer):
         return PostgresView(topology)
 
     async def read_wall_clock(self, cluster: Cluster, node: str) -> float:
-        import asyncpg
+        from .administration import read_wall_clock
 
-        from .connection import DATABASE, USER
-
-        address = cluster.address(node, client="ready")
-        try:
-            connection = await asyncpg.connect(
-                host=address.host,
-                port=address.port,
-                user=USER,
-                password=cluster.credentials.password or None,
-                database=DATABASE,
-                ssl=False,
-            )
-            seconds = await connection.fetchval("SELECT extract(epoch FROM clock_timestamp())")
-            await connection.close()
-        except (asyncpg.PostgresError, asyncpg.InterfaceError) as error:
-            raise ConnectionError(str(error)) from None
-        return float(seconds)
+        return await read_wall_clock(cluster, node)
 
     def get_protocol_settings(self, cluster: Cluster) -> Mapping[str, Any]:
-        from .connection import DATABASE, USER
+        from .connection import get_login
 
-        return {"sql.user": USER, "sql.password": cluster.credentials.password, "sql.database": DATABASE}
+        delay_ms = cluster.started_with(cluster.members[0]).config["recovery_min_apply_delay"]
+        return {**get_login(cluster), PROBE_TIMEOUT.name: PROBE_TIMEOUT.default + delay_ms}
 
     async def administer(
         self, cluster: Cluster, change: Change, node: str, *, replaced: str | None = None

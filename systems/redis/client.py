@@ -13,9 +13,13 @@ from msgspec import json
 
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster
+from ...harness.api.pinning import restrict_cluster
 from ..clients.redis.commands import CounterCommands, KeyValueCommands, SetCommands
-from ..clients.redis.connection import RedisConnection, run_command_on_new_connection
+from ..clients.redis.connection import DEFINITE_ERROR_PREFIXES, RedisConnection, run_command_on_new_connection
+from ..clients.redis.replies import write
+from ..clients.redis.routing import DirectClient, Routing
 from ..clients.redis.routing import find_node_by_address as find_node_by_address
+from ..clients.redis.settings import PASSWORD, TRUST_REDIRECTS
 from . import SENTINEL, SERVER, SERVICE
 
 COMPARE_AND_SET = """
@@ -28,76 +32,53 @@ return 0
 """
 
 
-class RedisClient:
-    """Base class of the Redis clients: primary discovery, reads and writes."""
+class RedisClient(DirectClient):
+    """The protocol's client, with Sentinels and `WAIT`."""
+
+    rejections = DEFINITE_ERROR_PREFIXES
 
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any]) -> None:
-        self._cluster, self._host = cluster, host
-        self._password = cluster.credentials.password
-        self._timeout_s = int(config["redis.timeout.ms"]) / 1000
+        servers = restrict_cluster(cluster, [node.name for node in cluster.topology.with_role(SERVER)])
+        settings = {**config, PASSWORD.name: cluster.credentials.password, TRUST_REDIRECTS.name: False}
+        super().__init__(servers, host, settings, Routing())
+        self._sentinels = cluster.topology.with_role(SENTINEL)
         self._wait = int(config["redis.wait"])
-        self._anywhere = config["redis.reads"] == "any"
-        self._at = int("".join(c for c in host if c.isdigit()) or 0)
-        self._primary: RedisConnection | None = None
-        self._reader: RedisConnection | None = None
-        self._primary_node = self._reader_node = ""
-        self.node: str | None = None
-        """The node that received the last request, which the history records."""
 
     async def write(self, *words: str | bytes | int) -> Any:
         """Run a write command on the primary and wait for the number of replicas set by `redis.wait`."""
-        try:
-            primary = self._primary or await self._get_primary_connection()
-            self.node = self._primary_node
-            done = await primary.call(*words)
+
+        async def replicate(connection: RedisConnection) -> Any:
+            reply = await write(connection, words)
             if self._wait:
-                try:
-                    reached = await primary.call("WAIT", self._wait, int(self._timeout_s * 500))
-                except DefiniteFailure as error:
-                    # Only the WAIT failed; the write itself was executed.
-                    raise ConnectionError(str(error)) from None
-                if reached < self._wait:
-                    raise ConnectionError(f"{reached} of {self._wait} replicas acknowledged")
-        except (DefiniteFailure, OSError):
-            await self.close()
-            raise
-        return done
+                await self._await_replicas(connection)
+            return reply
 
-    async def read(self, *words: str | int) -> Any:
+        return await self.run(replicate)
+
+    async def _await_replicas(self, connection: RedisConnection) -> None:
+        if not connection.is_open:  # WAIT covers only the writes of its own connection.
+            raise ConnectionError("the connection ended before WAIT")
         try:
-            if self._anywhere:
-                source = await self._get_connection_for_reads()
-            else:
-                source = self._primary or await self._get_primary_connection()
-            self.node = self._reader_node if self._anywhere else self._primary_node
-            return await source.call(*words)
-        except (DefiniteFailure, OSError):
-            await self.close()
-            self._at += 1
-            raise
+            reached = await connection.call("WAIT", self._wait, int(self._timeout_s * 500))
+        except DefiniteFailure as error:
+            # Only the WAIT failed; the write itself was executed.
+            raise ConnectionError(str(error)) from None
+        if reached < self._wait:
+            raise ConnectionError(f"{reached} of {self._wait} replicas acknowledged")
 
-    async def _get_primary_connection(self) -> RedisConnection:
+    async def _find_primary(self) -> str:
         if self._primary is None:
             self.node = None
-            self._primary_node = await self._discover_primary()
-            self._primary = self._create_connection(self._primary_node)
+            self._primary = await self._discover_primary()
         return self._primary
-
-    async def _get_connection_for_reads(self) -> RedisConnection:
-        if self._reader is None:
-            servers = self._cluster.topology.with_role(SERVER)
-            self._reader_node = servers[self._at % len(servers)].name
-            self._reader = self._create_connection(self._reader_node)
-        return self._reader
 
     async def _discover_primary(self) -> str:
         """Ask the Sentinels for the name of the primary. If this fails, the client's operation certainly
         had no effect, because no Redis server has been contacted yet.
         """
-        sentinels = self._cluster.topology.with_role(SENTINEL)
         why = "no Sentinel answers"
-        for turn in range(len(sentinels)):
-            sentinel = sentinels[(self._at + turn) % len(sentinels)].name
+        for turn in range(len(self._sentinels)):
+            sentinel = self._sentinels[(self._own + self._failures + turn) % len(self._sentinels)].name
             address = self._cluster.address(sentinel, client=self._host)
             try:
                 host, port = await run_command_on_new_connection(
@@ -115,19 +96,7 @@ class RedisClient:
             if name is not None:
                 return name
             why = f"no node is known at {host}:{port}"
-        self._at += 1
-        raise DefiniteFailure(f"who is the primary? {why}")
-
-    def _create_connection(self, node: str) -> RedisConnection:
-        return RedisConnection(
-            self._cluster.address(node, client=self._host), self._timeout_s, self._password
-        )
-
-    async def close(self) -> None:
-        for connection in (self._primary, self._reader):
-            if connection is not None:
-                await connection.close()
-        self._primary = self._reader = None
+        raise DefiniteFailure(f"cannot find the primary: {why}")
 
 
 class RedisKeyValue(RedisClient, KeyValueCommands):

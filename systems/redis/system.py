@@ -86,7 +86,7 @@ class RedisSystem(BundledServer):
     """Adapter for Redis, registered as `redis` in the `chaos.systems` entry point group."""
 
     name = protocol_name = "redis"
-    helper_role = SENTINEL
+    server_role = SERVER
     client_module = "hiredis"
     module = "chaos_harness.systems.redis"
     description = (

@@ -47,6 +47,9 @@ class SimpleConnection:
         self._thread = DedicatedThread("SQL connection")
         self._socket = socket.socket()
         self._connection: Any = None
+        # Killing a client cancels its tasks, but resets only the sockets that the event loop has opened.
+        self._lifetime = asyncio.create_task(asyncio.Event().wait())
+        self._lifetime.add_done_callback(lambda _: self.close())
 
     async def open(self, address: tuple[str, int], **login: str) -> None:
         try:
@@ -84,6 +87,7 @@ class SimpleConnection:
             self._socket.shutdown(socket.SHUT_RDWR)  # This also ends a call that is waiting.
         self._socket.close()
         self._thread.stop()
+        self._lifetime.cancel()
 
     async def _call(self, function: Callable[..., Any], *arguments: Any, request: str = "") -> Any:
         is_open = self._socket.fileno() >= 0

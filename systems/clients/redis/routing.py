@@ -57,6 +57,8 @@ class Routing:
 
 
 class DirectClient(Commands):
+    rejections: tuple[str, ...] = REJECTIONS
+
     def __init__(self, cluster: Cluster, host: str, config: Mapping[str, Any], routing: Routing) -> None:
         self._cluster = cluster
         self._host = host
@@ -201,7 +203,7 @@ class DirectClient(Commands):
         if node not in self._connections:
             address = self._cluster.address(node, client=self._host)
             self._connections[node] = RedisConnection(
-                address, self._timeout_s, self._password, rejections=REJECTIONS
+                address, self._timeout_s, self._password, rejections=self.rejections
             )
         return self._connections[node]
 

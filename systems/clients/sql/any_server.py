@@ -16,6 +16,7 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
+from ....harness.api.blame import fill_default_settings
 from ....harness.api.capabilities import DefiniteFailure, Indeterminate
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
@@ -74,11 +75,13 @@ class SqlProtocol(StoreProtocol):
     async def connect(self, address: Address, config: Mapping[str, Any]) -> Connection:
         """Return a connection in autocommit mode."""
 
-    async def connect_to_primary(self, address: Address, config: Mapping[str, Any]) -> Connection | None:
-        """Return a connection, or None if the node is a replica."""
+    async def connect_to_role(
+        self, address: Address, config: Mapping[str, Any], *, replica: bool = False
+    ) -> Connection | None:
+        """Return a connection, or None unless the node is a primary (with `replica`, a replica)."""
         with contextlib.ExitStack() as cleanup:
-            connection = cleanup.enter_context(closing(await self._open(address, config)))
-            if await self._is_replica(connection):
+            connection = cleanup.enter_context(closing(await self.open(address, config)))
+            if await self._is_replica(connection) != replica:
                 return None
             cleanup.pop_all()
             return connection
@@ -86,16 +89,15 @@ class SqlProtocol(StoreProtocol):
     async def connect_to_reader(self, address: Address, config: Mapping[str, Any]) -> Connection:
         """Return a connection to a node of either role. A standby of PostgreSQL rejects SERIALIZABLE."""
         if config[ISOLATION.name] != "serializable":
-            return await self._open(address, config)
+            return await self.open(address, config)
         weaker = {
             ISOLATION.name: "repeatable-read",
             BEGIN.name: re.sub("(?i)serializable", "{level}", config[BEGIN.name]),
         }
-        return await self.connect_to_primary(address, config) or await self._open(
-            address, {**config, **weaker}
-        )
+        return await self.connect_to_role(address, config) or await self.open(address, {**config, **weaker})
 
-    async def _open(self, address: Address, config: Mapping[str, Any]) -> Connection:
+    async def open(self, address: Address, config: Mapping[str, Any]) -> Connection:
+        """Return a connection to a node of either role, with the isolation level of the settings."""
         driver = self.get_driver()
         try:
             return ConfiguredConnection(await self.connect(address, config), driver, config)
@@ -115,7 +117,7 @@ class SqlProtocol(StoreProtocol):
         polls = itertools.count(1)
 
         async def poll() -> str:
-            connection = idle.pop() if idle else await self._open(address, file.config)
+            connection = idle.pop() if idle else await self.open(address, file.config)
             try:
                 role = REPLICA if await self._is_replica(connection) else "primary"
             except BaseException:
@@ -130,7 +132,7 @@ class SqlProtocol(StoreProtocol):
         return poll
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str:
-        if (connection := await self.connect_to_primary(address, config)) is None:
+        if (connection := await self.connect_to_role(address, config)) is None:
             return REPLICA
         connection.close()
         return "primary"
@@ -138,6 +140,10 @@ class SqlProtocol(StoreProtocol):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         register_public_names([config["sql.user"]])  # A default password is often the user's name.
         validate_forms(config)
+
+    def fill_settings(self, given: Mapping[str, Any]) -> dict[str, Any]:
+        """Add the defaults and the SQL. Before any trial, that is the SQL of the original server."""
+        return self._forms.fill(fill_default_settings(self, given))
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         return _Client(self, cluster, host, self._forms.fill(config))
@@ -347,6 +353,6 @@ class _Client(SqlClient):
             node = self._nodes[self._writer] = members[self._turn % len(members)]
             self._turn += 1
             address = self._cluster.address(node, client=self._host)
-            if (connection := await self._protocol.connect_to_primary(address, self._config)) is not None:
+            if (connection := await self._protocol.connect_to_role(address, self._config)) is not None:
                 return connection
         raise ConnectionError("every node is a replica")

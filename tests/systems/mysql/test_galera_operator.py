@@ -15,8 +15,8 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.topology import Topology
 from chaos_harness.harness.clusters.local import LocalBackend
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.systems.clients.mysql.database import MYSQL
 from chaos_harness.systems.mysql import BOOTSTRAP, galera
-from chaos_harness.systems.mysql.client import MYSQL
 from chaos_harness.systems.mysql.connection import MySqlConnection, read_galera_status
 from chaos_harness.systems.mysql.system import MariaDbSystem
 
