@@ -1,4 +1,4 @@
-"""Connects the shared SQL client to PostgreSQL, with asyncpg."""
+"""Connects the shared SQL client to PostgreSQL."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-import asyncpg
-
 from ...harness.api.cluster import Cluster
-from ..clients.postgres.database import POSTGRESQL, PostgresConnection
+from ...harness.api.node import Address
+from ..clients.postgres.any_server import PostgresProtocol
 from ..clients.sql.client import SqlClient
 from ..clients.sql.client import T as T
-from .connection import ServerRole, connect
+from ..clients.sql.configured import describe_database
+from ..clients.sql.database import Connection
+from .connection import CONNECT_S, ServerRole, connect, get_login
 
 CAUGHT_UP = "SELECT pg_last_wal_replay_lsn() >= $1::text::pg_lsn"
 POLL_S = 0.05
@@ -28,16 +29,21 @@ class PostgresTransactions(SqlClient):
         names = [node] if node else [server.name for server in cluster.topology.nodes]
         self._addresses = [cluster.address(name, client=host) for name in names]
         self._names = names
-        self.node: str | None = None
-        """The node that received the last transaction, which the history records."""
+        self._nodes: dict[object, str | None] = {}
         self._password = cluster.credentials.password
-        self._begin = f"BEGIN ISOLATION LEVEL {str(config['isolation']).replace('-', ' ').upper()}"
+        self._protocol = PostgresProtocol()
+        self._settings = self._protocol.fill_settings({**config, **get_login(cluster)})
         self._reads_standby = config["reads"] == "standby" and not node
         super().__init__(
-            POSTGRESQL,
+            describe_database(self._settings),
             partial(self._connect, "any" if node else "primary"),
             partial(self._connect, "standby") if self._reads_standby else None,
         )
+
+    @property
+    def node(self) -> str | None:
+        """The node that received the last transaction, which the history records."""
+        return self._nodes.get(self._latest)
 
     async def prepare(self, initial: Mapping[str, Any] | None = None) -> None:
         await super().prepare(initial)
@@ -59,14 +65,23 @@ class PostgresTransactions(SqlClient):
         finally:
             standby.terminate()
 
-    async def _connect(self, role: ServerRole) -> PostgresConnection:
-        self.node = None
-        failure: Exception = ConnectionError("there is no server")
+    async def _connect(self, role: ServerRole) -> Connection:
+        session = self._reader if role == "standby" else self._writer
+        self._nodes[session] = None
+        failure: OSError = ConnectionError(f"there is no {role}")
         for name, address in zip(self._names, self._addresses, strict=True):
             try:
-                connection = await connect([address], role, self._password)
-            except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError) as error:
+                async with asyncio.timeout(CONNECT_S):
+                    connection = await self._open(address, role)
+            except OSError as error:
                 failure = error
-            else:
-                return PostgresConnection(connection, self._begin, partial(setattr, self, "node", name))
+                continue
+            if connection is not None:
+                self._nodes[session] = name
+                return connection
         raise failure
+
+    async def _open(self, address: Address, role: ServerRole) -> Connection | None:
+        if role == "any":
+            return await self._protocol.open(address, self._settings)
+        return await self._protocol.connect_to_role(address, self._settings, replica=role == "standby")
