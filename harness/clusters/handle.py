@@ -218,7 +218,7 @@ class AgentManagedNode(NodeHandle):
 
     async def stop_gracefully(self, patience_s: float) -> None:
         """Send SIGTERM to the process, and kill it after `patience_s`."""
-        await self.ask("end", patience_s=patience_s)
+        await self.ask("end", patience_s=patience_s, may_restart=True)
         await self._remove_faketime_memory()
 
     async def read_thread_times(self) -> ThreadTimes:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import signal
 import sys
+from collections.abc import Iterator
 
 _PR_SET_PDEATHSIG = 1
 _PR_SET_CHILD_SUBREAPER = 36
+_adoptions: set[object] = set()
+"""The blocks of `adopt_orphans` that are running. Several nodes can be killed at once."""
 
 
 def kill_self_when_parent_exits() -> None:
@@ -35,3 +39,16 @@ def become_subreaper() -> None:
     """
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1)
+
+
+@contextlib.contextmanager
+def adopt_orphans() -> Iterator[None]:
+    """Be a subreaper during the block. The caller must reap the orphans."""
+    _adoptions.add(block := object())
+    become_subreaper()
+    try:
+        yield
+    finally:
+        _adoptions.remove(block)
+        if sys.platform == "linux" and not _adoptions:
+            ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 0)

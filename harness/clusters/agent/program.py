@@ -17,7 +17,7 @@ from ...api.masking import mask_secrets_in_text
 from ...files.log_tail import select_last_lines
 from ...nodes import control
 from ...nodes.cpu_time import ThreadTimes, read_thread_times
-from ...nodes.end_with_parent import kill_self_when_parent_exits
+from ...nodes.end_with_parent import adopt_orphans, kill_self_when_parent_exits
 from ...nodes.fork_server import Forked
 from ...nodes.process_tree import (
     has_living_child,
@@ -191,13 +191,21 @@ class NodeProcess:
         if self._process is None:
             return None
         self._end_is_news = False
-        killed = signal_process_tree(self.pid, signal.SIGKILL) if self.running else []
-        code = await asyncio.to_thread(self._process.wait)
-        await asyncio.to_thread(wait_for_processes_to_exit, killed)
+        # Init may reap late or never, and a server with a PID file takes a zombie for a running instance.
+        with adopt_orphans():
+            killed = signal_process_tree(self.pid, signal.SIGKILL) if self.running else []
+            code = await asyncio.to_thread(self._process.wait)
+            await asyncio.to_thread(wait_for_processes_to_exit, killed)
+        for pid in killed[1:]:
+            with contextlib.suppress(ChildProcessError):
+                os.waitpid(pid, os.WNOHANG)
         return code
 
-    async def on_end(self, patience_s: float = TERMINATE_S) -> None:
-        """Stop the process with SIGTERM, and kill it if it is still running after `patience_s`."""
+    async def on_end(self, patience_s: float = TERMINATE_S, may_restart: bool = False) -> None:
+        """Stop the process with SIGTERM, and kill it if it is still running after `patience_s`.
+
+        With `may_restart`, that kill also waits for the descendants.
+        """
         self._end_is_news = False
         process = self._process
         if process is not None and process.poll() is None:
@@ -207,6 +215,8 @@ class NodeProcess:
                 if process.poll() is not None:
                     break
                 await asyncio.sleep(SIGNAL_POLL_S)
+        if may_restart and self.running:
+            await self.on_kill()
         self.kill_and_release_resources()
 
     def kill_and_release_resources(self) -> None:

@@ -12,6 +12,7 @@ import pytest
 
 from chaos_harness.harness.clusters.agent.handlers import is_port_open
 from chaos_harness.harness.clusters.agent.program import NodeProcess
+from chaos_harness.harness.nodes.process_tree import iter_process_tree, read_process_state
 
 pytestmark = pytest.mark.real
 
@@ -37,7 +38,9 @@ def test_children_of_a_killed_program_release_their_ports(tmp_path: Path) -> Non
             while not await is_port_open("127.0.0.1", port):
                 assert time.monotonic() < deadline, (tmp_path / "log").read_text()
                 await asyncio.sleep(0.01)
+            _, child = iter_process_tree(program.pid)
             await program.on_kill()
+            assert read_process_state(child) is None
             assert not await is_port_open("127.0.0.1", port)
         finally:
             program.kill_and_release_resources()
