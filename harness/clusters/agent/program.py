@@ -198,7 +198,7 @@ class NodeProcess:
             await asyncio.to_thread(wait_for_processes_to_exit, killed)
         for pid in killed[1:]:
             with contextlib.suppress(ChildProcessError):
-                os.waitpid(pid, os.WNOHANG)
+                os.waitpid(pid, os.WNOHANG)  # noqa: ASYNC222
         return code
 
     async def on_end(self, patience_s: float = TERMINATE_S, may_restart: bool = False) -> None:
