@@ -110,6 +110,8 @@ class WireProtocol(Guarantees, ABC):
     """False if the client chooses the node for each read, so final reads cannot be repeated at others."""
     workload_defaults: Mapping[str, Any] = {}
     """Defaults for the settings of those workloads that have them."""
+    optional_settings: Mapping[str, Any] = {}
+    """The safe values that need a feature which a server may lack."""
     second_client: str = ""
     """The bundled driver with which a user can repeat a finding."""
     request_matchers: Mapping[str, RequestMatcher] = {}

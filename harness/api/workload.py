@@ -165,7 +165,8 @@ class Workload(ABC):
     default_rate: float = 60.0
     default_concurrency: int = 6
     explored_settings: Mapping[str, Sequence[Value]] = {}
-    """Values, such as fewer keys, that `chaos explore` tries for settings that the user has not set."""
+    """Values, such as fewer keys, that `chaos explore` tries for settings that the user has not set.
+    Its short runs with faults use the first, which should give the most contention."""
     real_defaults: RealDefaults = RealDefaults()
     """Not inherited, because a subclass may have its own rate and settings."""
     repeatable_final_reads: bool = False

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from ...api import registry, stated_guarantee
 from ...api.cluster import Cluster
 from ...api.errors import UserError
+from ...api.guarantee import read_names
 from ...api.history.history import History
 from ...api.logs import ReplicatedLog
 from ...api.nemesis_settings import FAILOVER
@@ -225,8 +226,20 @@ class ProtocolSystem(SingleFileSystem):
         return features
 
     async def fit_settings(self, cluster: Cluster, given: Collection[str]) -> Sequence[Feature]:
-        """Try all features, and adopt the settings that they need, except those that the user has given."""
-        fixed = {*given, *self.adapter.get("settings", {})}
+        """Try all features, and adopt the settings that they need, except those that the user has given.
+
+        A feature that the adapter turns off is tried too, to tell a limit of the server from a choice.
+        """
+        stated = self._config
+        known = {*given, *read_names(stated, FORCED)}
+        optional = self.protocol.optional_settings.items()
+        safe = {name: value for name, value in optional if stated[name] != value and name not in known}
+        self._config = {**stated, **safe}
+        features = await self._adopt_remedies(cluster, {*given, *self.adapter.get("settings", {})} - {*safe})
+        self._config = {**self._config, **{name: stated[name] for name in safe}}
+        return features
+
+    async def _adopt_remedies(self, cluster: Cluster, fixed: Collection[str]) -> Sequence[Feature]:
         while True:
             features = await self.try_features(cluster, self.capabilities)
             remedies = {

@@ -30,6 +30,7 @@ from .journal import open_journal
 from .loop import SearchLoop, Task
 from .search import Cell, Exploration
 from .triggers import Options, choose_step, describe_trigger, list_options
+from .variants import get_fixed_settings, list_offered_values
 from .workers import open_job_executor
 
 BUDGET_SHARE = 2 / 3
@@ -128,7 +129,7 @@ class Survey:
         try:
             if not obstacle:
                 plan = resolve_plan(spec)
-                self._options[spec.workload] = list_options(plan, fixed=spec.settings)
+                self._options[spec.workload] = list_options(plan, get_fixed_settings(spec, plan))
                 runs = dict(_list_runs(spec, plan))
         except UserError as error:
             obstacle = str(error)
@@ -250,6 +251,10 @@ class Survey:
 def _list_runs(spec: Spec, plan: Plan) -> Iterator[tuple[str, Spec]]:
     """Yield the name and the run of each fault that applies to the cluster."""
     yield CALM, replace(spec, time_limit_ms=CALM_MS)
+    # A short run has few faults, so each should meet many concurrent requests for the same data.
+    offered = list_offered_values(spec, plan).items()
+    focus = {name: values[0] for name, values in offered if name in plan.workload.explored_settings}
+    spec = replace(spec, settings={**focus, **spec.settings})
     supported = {step.primitive.nemesis or step.primitive.kind for step in find_repertoire(plan, ANY).faults}
     runs = [
         (each, replace(spec, nemesis=each, time_limit_ms=FAULTS_MS)) for each in NEMESES if each in supported

@@ -79,6 +79,7 @@ class KafkaProtocol(WireProtocol):
         log_settings.NEW_TOPIC_INTERVAL.name: 3_000,
         log_settings.FINAL_SENTINEL.name: True,
     }
+    optional_settings: Mapping[str, Any] = {"enable.idempotence": True, "isolation.level": "read_committed"}
     request_matchers = REQUEST_MATCHERS
     error_injector = KafkaErrorInjector()
 

@@ -13,9 +13,11 @@ from chaos_harness.harness.api.capabilities import TopicPartition
 from chaos_harness.harness.api.events import get_event_kind
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.pinning import restrict_cluster
+from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.system import RoleUnknownError
 from chaos_harness.harness.api.topology import NodeInfo, Topology
-from chaos_harness.harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT
+from chaos_harness.harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature
+from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.systems.clients.kafka.any_server import KafkaProtocol
 from chaos_harness.systems.clients.kafka.leaders import ClaimsView
 from chaos_harness.systems.clients.kafka.negotiation import BrokerProbe
@@ -242,3 +244,23 @@ def test_highest_epoch_leads_unless_all_claim_it(claims, leader):
             view.select("leader", "t/0")
     else:
         assert view.select("leader", "t/0") == (leader,)
+
+
+@pytest.mark.parametrize("has_idempotence", [False, True])
+def test_setting_of_an_adapter_is_forced_only_if_the_feature_is_missing(tmp_path, has_idempotence):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"\nsettings."enable.idempotence" = false')
+    plan = resolve_plan(Spec(system=str(file), workload="produce", backend="local"))
+    system = plan.system
+    system._config = plan.spec.config
+
+    async def try_features(*_):
+        is_rejected = system._config["enable.idempotence"] and not has_idempotence
+        return [
+            Feature("records", frozenset({"log"}), "rejected", {"enable.idempotence": False})
+        ] * is_rejected
+
+    system.try_features = try_features
+    assert asyncio.run(system.fit_settings(SimpleNamespace(running=bool, members=["n1"]), ())) == []
+    assert list(system.adopted) == ([] if has_idempotence else ["enable.idempotence"])
+    assert system._config == plan.spec.config
