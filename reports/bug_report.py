@@ -30,6 +30,7 @@ from .needs import describe_needed_faults
 from .operations import format_operation_on_one_line, operations_by_index
 from .run_directory import Run, read_run_directory
 from .server_logs import select_lines_near
+from .stalls import format_stall_evidence
 from .tested import describe_server_failures
 
 FILE = "bug-report.md"
@@ -66,6 +67,7 @@ def render_bug_report(run: Run, result: RunResult, reproduction: Reproduction | 
     found = {by_index[index].invoke.index: by_index[index] for index in anomaly.ops if index in by_index}
     operations = [found[index] for index in sorted(found)]
     system = " ".join([Path(str(run.spec.get("system", ""))).stem, *result.versions])
+    stalls = format_stall_evidence(run.result)
     sections = {
         "Guarantee": _format_list(_describe_guarantee(anomaly, result)),
         "Versions and configuration": _format_list(_describe_configuration(run, result, system)),
@@ -76,6 +78,7 @@ def render_bug_report(run: Run, result: RunResult, reproduction: Reproduction | 
         ),
         "Advice": _format_advice(anomaly, result),
         "Operations that violate the guarantee": _format_operations(operations),
+        "Evidence of the stall": [format_code_block("\n".join(stalls))] if stalls else [],
         "Server logs": _format_logs(run, anomaly, operations),
         "Hit rate": [escape_markdown(_describe_hit_rate(run, reproduction))],
         "Reproduce": _describe_command(run, result),

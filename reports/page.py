@@ -35,6 +35,7 @@ from .ownership import Ownership, build_ownership_chart
 from .run_directory import Run
 from .server_logs import LogExcerpt, select_log_excerpts
 from .skew import Skew, build_partition_imbalance_chart
+from .stalls import format_stall_evidence
 from .tested import (
     describe_faults_reads_and_load,
     describe_prevented_reads,
@@ -131,6 +132,7 @@ class Page(msgspec.Struct, frozen=True):
     """(label, text) pairs about the faults, the replicas read and the rate reached."""
     checklist: list[ChecklistRow] = []
     server_failures: list[str] = []
+    stall_evidence: list[str] = []
     server_logs: dict[int, LogExcerpt] = {}
     """The servers' log lines around each anomaly, by the anomaly's number."""
     crash_state: CrashState | None = None
@@ -257,6 +259,7 @@ def build_report_template_data(run: Run) -> Page:
         next_step=REPLAY_STATE
         if run.crash_state and violations
         else suggest_next_step(verdict, violations, result, spec),
+        stall_evidence=format_stall_evidence(result),
         server_failures=describe_server_failures(result),
         signatures=describe_signatures(result),
         server_logs=select_log_excerpts(run.server_logs, (w for group in found for w in group.witnesses)),

@@ -23,6 +23,7 @@ from .impact import describe_impact, describe_safe_cost, read_impact
 from .needs import describe_needed_faults
 from .page import build_repro_command, list_deciding_checkers
 from .remedies import find_advice_for_unknown_verdict
+from .stalls import format_stall_evidence
 from .tested import (
     describe_faults_reads_and_load,
     describe_flaws,
@@ -62,6 +63,7 @@ def format_run_summary(
     lines[0] += describe_omitted_scenarios([result])
     if colour:
         lines[0] = lines[0].replace(verdict, f"{COLOURS.get(verdict, '')}{verdict}{RESET}", 1)
+    lines += [f"  {line}" for line in format_stall_evidence(result, report.parent if report else None)]
     lines += format_hazards(read_hazards(result), "  ")
     # The requests of a front end such as `chaos app` measure the brokers, and not the user's program.
     impact = None if spec.get("workload") in list_names("front_ends") else read_impact(result)

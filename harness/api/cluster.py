@@ -284,6 +284,10 @@ class Cluster(Protocol):
         """
         return {}
 
+    async def dump_stacks(self) -> dict[str, str]:
+        """Return the stacks of each Go or Java node. This may end the nodes, so only `stop` may follow."""
+        return {}
+
     async def last_lines(self, node: str) -> str:
         """Return the last lines of the node's log for display, or an empty string if there is no log."""
         return ""

@@ -440,6 +440,8 @@ def _recheck_stored_run(
             "steps",
             "python",
             "drawn",
+            "stuck_clients",
+            "stacks",
         ):
             setattr(result, name, getattr(before, name))
         if result.tested is not None and result.tested.checklist:

@@ -148,6 +148,10 @@ class NodeHandle(ABC):
         """
         return {}
 
+    async def dump_stacks(self) -> str:
+        """Return the stacks of the Go and Java processes that chaos started. This may end them."""
+        return ""
+
     # ── the machine ──────────────────────────────────────────────────────────────────────────────────
 
     async def run_command(self, command: Sequence[str], variables: Mapping[str, str]) -> tuple[int, bytes]:
@@ -224,6 +228,9 @@ class AgentManagedNode(NodeHandle):
     async def read_thread_times(self) -> ThreadTimes:
         times: ThreadTimes = await self.ask("thread_times")
         return times
+
+    async def dump_stacks(self) -> str:
+        return str(await self.ask("dump_stacks"))
 
     async def describe_state(self) -> str:
         return str(await self.ask("state"))

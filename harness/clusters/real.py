@@ -196,6 +196,14 @@ class RealCluster(Generic[Node]):
             return await self._nodes[node].read_thread_times()
         return {}
 
+    async def dump_stacks(self) -> dict[str, str]:
+        # The exits and the output that follow are the work of chaos.
+        self._news.close()
+        self._log_times.stop()
+        names = [name for name in self.members if self._foreign and self._nodes[name].hears()]
+        stacks = await asyncio.gather(*(self._nodes[name].dump_stacks() for name in names))
+        return {name: text for name, text in zip(names, stacks, strict=True) if text}
+
     def get_log_path(self, node: str) -> Path | None:
         return self._nodes[node].log if node in self._nodes else None
 

@@ -128,6 +128,7 @@ class SimCluster:
     """
 
     read_thread_times = Cluster.read_thread_times
+    dump_stacks = Cluster.dump_stacks
     configure = Cluster.configure
     flush_disks = Cluster.flush_disks
     started_with = Cluster.started_with

@@ -13,6 +13,7 @@ from ..api.stated_guarantee import Terms
 from ..faults.failovers import Failovers
 from ..faults.pacing import Wait
 from ..faults.tolerance import ToleranceExceeded
+from .health.attempts import AttemptLog
 
 EXITED = "exited"
 """The kind of event that is emitted when a node's program returns or raises without being killed by a
@@ -122,3 +123,6 @@ class Recording(msgspec.Struct):
     failovers: Failovers | None = None
     terms: Terms | None = None
     """Those of the stored result, if a run is checked again."""
+    attempts: AttemptLog | None = None
+    """Only a real run keeps them."""
+    stacks: dict[str, str] = msgspec.field(default_factory=dict)

@@ -26,6 +26,7 @@ from ...nodes.process_tree import (
     signal_process_tree,
     wait_for_processes_to_exit,
 )
+from ...nodes.stacks import dump_stacks
 from ..run_id import RUN_ID_VARIABLE
 
 POLL_S = 0.05
@@ -232,6 +233,9 @@ class NodeProcess:
 
     async def on_thread_times(self) -> ThreadTimes:
         return read_thread_times(iter_process_tree(self.pid)) if self.running else {}
+
+    async def on_dump_stacks(self) -> str:
+        return await dump_stacks(iter_process_tree(self.pid), self._log) if self.running else ""
 
     async def on_state(self) -> str:
         code = None if self._process is None else self._process.poll()

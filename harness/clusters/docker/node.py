@@ -25,6 +25,7 @@ from ...nodes import control
 from ...nodes.cpu_time import ThreadTimes, read_thread_times
 from ...nodes.node_file import encode_node_environment_file
 from ...nodes.process_tree import iter_process_tree
+from ...nodes.stacks import dump_stacks
 from ..agent.client import AGENT, RESPONSE_TIMEOUT_S, AgentClient, AgentError
 from ..agent.program import read_log_from, read_log_tail
 from ..event_files import EventFile
@@ -342,16 +343,22 @@ class DockerNode(NodeHandle):
         return state
 
     async def read_thread_times(self) -> ThreadTimes:
+        return read_thread_times(await self._list_pids())
+
+    async def dump_stacks(self) -> str:
+        return await dump_stacks(await self._list_pids(), self.log)
+
+    async def _list_pids(self) -> list[int]:
         # A fault may remove the container meanwhile. The errors of the Docker client are `OSError`s too.
         if (container := self._container) is None:
-            return {}
+            return []
         with contextlib.suppress(OSError):
             await asyncio.to_thread(container.reload)
             pid = container.attrs["State"]["Pid"]
             # If the engine runs on another machine, the number means another process here, or none.
             if container.id in await asyncio.to_thread(Path(f"/proc/{pid}/cgroup").read_text):
-                return read_thread_times(iter_process_tree(pid))
-        return {}
+                return list(iter_process_tree(pid))
+        return []
 
     async def describe_state(self) -> str:
         if self.running:

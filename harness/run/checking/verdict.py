@@ -61,6 +61,7 @@ from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
 from .overload import describe_unproven, doubt_timed_anomalies, list_timed_anomalies
 from .signatures import sign_results
+from .stuck_clients import StuckClient
 from .tested import Tested
 from .unfinished import withdraw_unproven
 from .weak_history import MAX_ERROR_LENGTH, describe_unknown_outcomes, find_missing_values
@@ -136,6 +137,10 @@ class RunResult(msgspec.Struct, kw_only=True):
     """Set if the faults exceeded what the configuration must tolerate."""
     impact: Impact | msgspec.UnsetType = msgspec.UNSET
     """The loss, the outages and the latency. Results before 0.12 and of history files have none."""
+    stuck_clients: tuple[StuckClient, ...] | msgspec.UnsetType = msgspec.UNSET
+    """For each kind of stall in a real run, the last operation and requests of one client."""
+    stacks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The files in the run directory with the stacks of Go and Java nodes after a stall."""
     unread_because: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The signatures of the accepted failures, if they prevented some or all of the final reads."""
     unchecked: str | msgspec.UnsetType = msgspec.UNSET

@@ -143,7 +143,9 @@ class EarlyEnd:
         run = self._run
         run.writer.flush()
         problems = [*run.recording.problems, Problem("", code=_get_code(stage))]
-        recording = replace(run.recording, problems=problems, terms=run.plan.system.get_terms())
+        recording = replace(
+            run.recording, problems=problems, terms=run.plan.system.get_terms(), attempts=None
+        )
         try:
             response = await _run_check(str(self._folder), msgspec.json.encode(recording, enc_hook=str))
             return msgspec.json.decode(response, type=list[Anomaly])

@@ -33,6 +33,7 @@ from ...api.scenarios import assign_anomalies_to_scenarios
 from ...api.spec import Spec
 from ...client_log import ClientLog, capture_client_log
 from ...explain.flaws import summarize_control
+from ...explain.guard import explaining
 from ...faults.ticks import TickedInjector
 from ...files.server_logs import find_server_failures
 from ..checking.check_run import check_and_explain, summarize_tested
@@ -64,6 +65,7 @@ from .run_secrets import (
 from .runner import Runner
 from .shared_servers import lock_servers
 from .signals import handle_interrupts
+from .stall_evidence import add_stall_evidence
 
 
 def execute_spec(
@@ -175,6 +177,8 @@ def execute_and_check_planned_run(
             recording.scenarios, plan.topology, plan.spec.config, effective
         )
         assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
+    with explaining(recording.cleanup):
+        add_stall_evidence(result, history, recording, folder)
     result.interrupted = interrupt.requested
     result.repro = repro.format_repro_command(asked, schedule_file=_get_schedule_path(folder))
     if folder is not None and result.anomalies:

@@ -41,6 +41,7 @@ from .early_end import EarlyEnd, EndsEarly
 from .final_phase import FinalPhase
 from .main_phase import MainPhase
 from .recovery import heal_and_recover
+from .stall_evidence import dump_stacks
 from .total_outage import doubt_failed_recoveries, recover_from_outages
 from .worker_group import WorkerGroup
 
@@ -116,6 +117,7 @@ class Runner:
             steps = Counter(cluster.steps) - (run.health.contract.steps if run.health else Counter())
             recording.steps = dict(sorted(steps.items()))
         run.show_wait("the nodes to stop", STOP_TIMEOUT_S * 1000)
+        await dump_stacks(run)
         await run.stop_cluster()
         recording.trace_digest = cluster.trace_digest()
         run.progress.waiting_for = "the checkers"
@@ -163,6 +165,7 @@ class Runner:
         reports = contextlib.ExitStack()
         try:
             reports.enter_context(receiving_reports(partial(record_report, run, group.workers)))
+            reports.enter_context(health.trace_requests())
             if run.driven is not None:
                 start_ms = plan.spec.config[START_TIMEOUT.name]
                 run.show_wait("the drivers to start", start_ms)

@@ -20,12 +20,13 @@ from ...api.generators import Generator
 from ...api.guarantee import ALLOWED, BLAMED, read_names
 from ...api.history.history import HistoryWriter
 from ...api.log_settings import FINAL_CONTRACT, FINAL_PROGRESS
-from ...api.workload import Test
+from ...api.workload import Completion, Invocation, Test
 from ...drivers.system import KAFKA, DrivenSystem
-from ..execution.workers import Worker
+from ..execution.workers import OPEN, Worker
 from ..planning.plan import Plan
 from ..recording import EXITED, Recording
 from . import log_probe
+from .attempts import NEVER_HEALTHY, AttemptLog
 from .exit_causes import ExitCauses
 from .failing_keys import READ, WRITE, Probes
 from .fair_clock import SAMPLE_S, FairClock
@@ -110,8 +111,10 @@ class HealthChecks:
         """Runs while all nodes run without faults, but a majority of them is not known to have started."""
         self._start_epoch = _Epoch(disturbed_ns=0, exits=0)
         self._has_never_started = False
+        if not self._simulated:
+            recording.attempts = AttemptLog(plan.topology.clients, self._cluster.now_ns, recording.failures)
         for worker in workers:
-            worker.observe = self.stalls.record
+            worker.observe = self.stalls.record if self._simulated else self._observe
         # The nodes of a simulation never wait for a CPU.
         self._watching = None if self._simulated else asyncio.ensure_future(self._watch())
 
@@ -123,6 +126,16 @@ class HealthChecks:
     def close(self) -> None:
         if self._watching is not None:
             self._watching.cancel()
+
+    def trace_requests(self) -> contextlib.AbstractContextManager[None]:
+        attempts = self._recording.attempts
+        return contextlib.nullcontext() if attempts is None else attempts.tracing()
+
+    def _observe(self, slot: int, opened_ns: int, op: Invocation, done: Completion) -> None:
+        assert self._recording.attempts is not None
+        invocation = None if op.f == OPEN else self._workers[slot].last_invocation
+        self._recording.attempts.record(slot, opened_ns, op, done, invocation)
+        self.stalls.record(slot, opened_ns, op, done)
 
     def _is_retrying(self) -> bool:
         return self._recording.phases.final_ns is not None and not self._has_resumed
@@ -393,7 +406,9 @@ class HealthChecks:
         self._show_wait("new clients to use the partitions", timeout_s * 1000)
         clock = self._final_clock = FairClock(self._cluster, self._cluster.members)
         retry_s = None if self._simulated else self._test.config["op.timeout.ms"] / 1000
-        failure = await log_probe.find_stall(self._test, suspects, timeout_s, self._find_doubt(), retry_s)
+        failure = await log_probe.find_stall(
+            self._test, suspects, timeout_s, self._find_doubt(), retry_s, self._recording.attempts
+        )
         if failure is None or not all(map(self._cluster.running, self._cluster.members)):
             return
         if not self._simulated and (clock.is_blind or clock.is_starved(timeout_s)):
@@ -488,7 +503,7 @@ class HealthChecks:
                     "after the faults"
                 ),
                 error=self._plan.system.lacking,
-                cause="never-healthy",
+                cause=NEVER_HEALTHY,
                 ended_run=True,
             )
         )

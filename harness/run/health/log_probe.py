@@ -16,7 +16,8 @@ from ...api.failures import STALL, Failure
 from ...api.formatting import format_seconds
 from ...api.history.ops import Op
 from ...api.log_settings import VISIBILITY_DELAY
-from ...api.workload import Test
+from ...api.workload import Invocation, Test, fail
+from .attempts import AttemptLog
 from .failing_keys import READ, WRITE
 from .stalls import GROUPS, MAX_ERROR_LENGTH, MIN_TIMEOUTS
 
@@ -54,7 +55,12 @@ def list_suspects(
 
 
 async def find_stall(
-    test: Test, suspects: Iterable[Suspect], timeout_s: float, doubt: str, retry_s: float | None = None
+    test: Test,
+    suspects: Iterable[Suspect],
+    timeout_s: float,
+    doubt: str,
+    retry_s: float | None = None,
+    log: AttemptLog | None = None,
 ) -> Failure | None:
     """Return a stall for the first suspect that fails several new clients, for at least `timeout_s`.
 
@@ -69,10 +75,13 @@ async def find_stall(
         began_ns = cluster.now_ns()
         attempts = 0
         while True:
+            opened_ns = cluster.now_ns()
             attempt = _Attempt(test.system.client("log", cluster, host, test.config))
             is_late = cluster.now_ns() - began_ns >= timeout_s * 1e9
             if await attempt.run(suspect, late_s if is_late else timeout_s):
                 return None
+            if log is not None:
+                log.record(0, opened_ns, Invocation(f="probe", key=suspect.name), fail(attempt.error))
             attempts += 1
             if attempts >= MIN_TIMEOUTS and cluster.now_ns() - began_ns >= timeout_s * 1e9:
                 break

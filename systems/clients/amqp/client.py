@@ -15,6 +15,7 @@ from aio_pika.exceptions import AMQPError, InvalidFrameError, PublishError
 from ....harness.api.capabilities import DefiniteFailure, Delivery
 from ....harness.api.client_reports import ImpossibleReply, report_reply
 from ....harness.api.cluster import Cluster
+from ....harness.api.exchanges import trace
 from ..values import (
     decode_text,
 )
@@ -87,7 +88,7 @@ class AmqpMessages:
         """
         try:
             async with asyncio.timeout(self._timeout_s):
-                return await call
+                return await trace(call, request)
         except PublishError:
             raise DefiniteFailure("no queue took it") from None
         except (AMQPError, OSError, RuntimeError) as error:

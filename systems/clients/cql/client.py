@@ -23,6 +23,7 @@ from ....harness.api import client_clock
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.client_reports import report_reply
 from ....harness.api.cluster import Cluster
+from ....harness.api.exchanges import trace
 from ..session import Session, client_host_number, get_node_addresses, get_node_names
 from ..values import (
     CODEC_ERRORS,
@@ -53,9 +54,10 @@ class CqlSession(Session):
         """
         message = cql.QueryMessage(text, level, Level.SERIAL, timestamp=dated)
         message.query_params = list(values)
+        quoted = _quote(text, *values)
         try:
             await self.open()
-            response = await self._send_message(message, _quote(text, *values))
+            response = await trace(self._send_message(message, quoted), "QUERY", quoted)
         except cql.ErrorMessage as error:
             if isinstance(error, cql.RequestValidationException):
                 raise
@@ -65,7 +67,7 @@ class CqlSession(Session):
             refused = isinstance(error, cql.UnavailableErrorMessage) and " IF " not in text
             raise (DefiniteFailure if refused else ConnectionError)(str(error)) from None
         if not isinstance(response, cql.ResultMessage):
-            raise report_reply(_quote(text, *values), response, "wrong-type")
+            raise report_reply(quoted, response, "wrong-type")
         return response.parsed_rows
 
     async def _send_message(self, message: Any, quoted: str) -> Any:

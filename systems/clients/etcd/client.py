@@ -16,6 +16,7 @@ from typing import Any, Protocol
 
 from ....harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
 from ....harness.api.cluster import Cluster
+from ....harness.api.exchanges import trace
 from ....harness.api.node import Address
 from ..values import (
     decode_elements,
@@ -82,7 +83,9 @@ class EtcdClient:
             self._gateway_node = self.node or ""
         # A watch in between has its own connection, to another member.
         self.node = self._gateway_node
-        response = await self._move_on_after_failure(self._gateway.call(method, **request))
+        response = await self._move_on_after_failure(
+            trace(self._gateway.call(method, **request), method, request)
+        )
         if method == "kv/range":
             verify_range(request, response)
         return response
@@ -174,7 +177,9 @@ class EtcdKeyValue(EtcdClient):
     async def _call_service(self, method: str, **request: Any) -> Any:
         if self._service is None:
             self._service = KvService(self._get_address(), self._timeout_s)
-        return await self._move_on_after_failure(self._service.call(method, **request))
+        return await self._move_on_after_failure(
+            trace(self._service.call(method, **request), method, request)
+        )
 
 
 class EtcdCounters(EtcdClient):

@@ -35,6 +35,7 @@ from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
 from .contract.suite import Suite
+from .exchanges import trace_exchanges
 from .fetch_limits import vary_fetch_limits
 from .join_timeout import extend_join_timeout
 from .metadata_backoff import add_metadata_backoff
@@ -67,6 +68,7 @@ class AiokafkaLog:
         add_metadata_backoff()
         install_codecs()
         report_impossible_replies()
+        trace_exchanges()
         self._bootstrap = [f"{address.host}:{address.port}" for address in brokers]
         self._brokers = brokers
         self._host = host

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import random
 import struct
 from typing import Any
@@ -31,8 +32,13 @@ def vary_fetch_limits(client: Any, rng: random.Random) -> None:
             ]
         response = await send(node_id, request, **options)
         # A broker may cut a batch at the limit. If no whole batch precedes it, aiokafka would skip an offset.
+        # The original is the evidence if the consumer gets stuck.
+        response = copy.copy(response)
+        response.topics = [
+            (topic, [part if has_whole_batch(part[-1]) else (*part[:-1], b"") for part in parts])
+            for topic, parts in response.topics
+        ]
         for topic, parts in response.topics:
-            parts[:] = [part if _has_whole_batch(part[-1]) else (*part[:-1], b"") for part in parts]
             for index, *_, batches in parts:
                 if batches or response.API_VERSION < SOFT_LIMITS_VERSION:
                     limits.pop((topic, index), None)
@@ -41,7 +47,7 @@ def vary_fetch_limits(client: Any, rng: random.Random) -> None:
     client.send = send_with_limits
 
 
-def _has_whole_batch(data: bytes | None) -> bool:
+def has_whole_batch(data: bytes | None) -> bool:
     if data is None or len(data) < _BATCH_HEADER.size:
         return False
     return bool(len(data) >= _BATCH_HEADER.size + _BATCH_HEADER.unpack_from(data)[1])

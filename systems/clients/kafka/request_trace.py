@@ -11,7 +11,7 @@ from aiokafka.conn import AIOKafkaConnection
 from kio.schema.errors import ErrorCode
 
 MAX_MESSAGE_LENGTH = 300
-_ERROR_NAMES = {int(code): code.name.upper() for code in ErrorCode}
+ERROR_NAMES = {int(code): code.name.upper() for code in ErrorCode}
 
 
 @contextlib.contextmanager
@@ -33,7 +33,7 @@ def trace_failures() -> Iterator[dict[str, str]]:
             raise
         failures.pop(name, None)
         if response is not None and (code := next(_list_fields("error_code", response.SCHEMA, response), 0)):
-            failures[name] = f"{name} returned {_ERROR_NAMES.get(code, code)}"
+            failures[name] = f"{name} returned {ERROR_NAMES.get(code, code)}"
             if message := next(_list_fields("error_message", response.SCHEMA, response), ""):
                 failures[name] += f": {message[:MAX_MESSAGE_LENGTH]!r}"
         return response

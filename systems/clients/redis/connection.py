@@ -14,6 +14,7 @@ import hiredis
 
 from ....harness.api.capabilities import DefiniteFailure
 from ....harness.api.client_reports import Defect, report_reply
+from ....harness.api.exchanges import trace
 from ....harness.api.node import Address
 
 Command = tuple[str | bytes | int, ...]
@@ -63,7 +64,7 @@ class RedisConnection:
         if protocol is None or protocol.closed:
             protocol = self._protocol = await self._connect(greet)
         try:
-            reply = await protocol.send(words)
+            reply = await trace(protocol.send(words), str(words[0]), words[1:])
         except BaseException:
             # A late reply must not be taken for the reply to the next command.
             protocol.close()
@@ -83,7 +84,7 @@ class RedisConnection:
             try:
                 # A proxy accepts connections even if the server is unreachable. Without this round trip,
                 # every write during an outage would have an unknown outcome.
-                reply = await protocol.send(self._greeting)
+                reply = await trace(protocol.send(self._greeting), self._greeting[0])
                 if isinstance(reply, hiredis.ReplyError) and self._greeting[0] == "AUTH":
                     raise ConnectionError(str(reply))
             except BaseException:

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 from ....harness.api.capabilities import DefiniteFailure, Indeterminate, MicroOperation, Transaction
 from ....harness.api.client_reports import report_reply
 from ....harness.api.errors import UserError
+from ....harness.api.exchanges import trace
 from ..values import (
     decode_elements,
     decode_row,
@@ -157,7 +158,7 @@ class _Session:
 
     async def _get_connection(self) -> Connection:
         if self._connection is None:
-            self._connection = await self._connect()
+            self._connection = _TracedConnection(await self._connect())
         return self._connection
 
     async def _create_table_if_missing(self, connection: Connection, table: str) -> None:
@@ -197,6 +198,31 @@ class _Session:
         except BaseException:
             self.disconnect()
             raise
+
+
+class _TracedConnection:
+    """A `Connection` whose statements a stall can show."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+
+    async def begin(self) -> None:
+        await trace(self._connection.begin(), "begin")
+
+    async def execute(self, statement: str, *parameters: str) -> int:
+        return await trace(self._connection.execute(statement, *parameters), statement, parameters)
+
+    async def fetch(self, statement: str, *parameters: str) -> Sequence[Sequence[Any]]:
+        return await trace(self._connection.fetch(statement, *parameters), statement, parameters)
+
+    async def commit(self) -> None:
+        await trace(self._connection.commit(), "commit")
+
+    async def rollback(self) -> None:
+        await self._connection.rollback()
+
+    def close(self) -> None:
+        self._connection.close()
 
 
 class _OpenTransaction:

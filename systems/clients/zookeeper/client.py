@@ -31,6 +31,7 @@ from kazoo.security import OPEN_ACL_UNSAFE
 from ....harness.api.capabilities import DefiniteFailure, Read
 from ....harness.api.client_reports import report_reply
 from ....harness.api.cluster import Cluster
+from ....harness.api.exchanges import trace
 from ..session import Session, get_node_addresses, get_node_names
 from ..values import (
     decode_elements,
@@ -92,6 +93,9 @@ class KeeperClient(Session):
         if the outcome is unknown.
         """
         await self.open()
+        return await trace(self._exchange(request), type(request).__name__, request.path)
+
+    async def _exchange(self, request: Any) -> Any:
         self._sent += 1
         name = type(request).__name__
         try:

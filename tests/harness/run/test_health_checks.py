@@ -82,6 +82,9 @@ def test_a_server_that_rejects_all_writes_has_stalled(run, tmp_path, read_share)
     assert "read-only mode" in result.anomalies[0].summary
     (stored,) = json.loads(invoke("check", tmp_path / "latest", "--json").stdout)["runs"]
     assert [anomaly["name"] for anomaly in stored["anomalies"]] == ["stall"]
+    stored = json.loads((tmp_path / "latest" / "result.json").read_text())
+    assert "read-only mode" in stored["stuck_clients"][0]["outcome"]
+    assert "stacks" not in stored
 
 
 @slow
