@@ -16,6 +16,7 @@ import msgspec
 from ...reports.hooks import try_write_report
 from ...reports.junit import Case
 from ...reports.series_junit import make_verdict_case
+from ...reports.stalls import format_stall_evidence
 from ...reports.survey import format_survey
 from ...reports.terminal import format_anomaly, format_blame
 from ..api import registry
@@ -35,6 +36,7 @@ from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
 from ..run.checking.signatures import has_signatures, list_signatures
 from ..run.checking.situations import select_situations_of_workload
+from ..run.checking.verdict import RunResult
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.stored.outcome import Outcome, load_stored_run_outcome
 from .crash_states import describe_scope, describe_state_finding, print_state_search
@@ -305,11 +307,20 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     path = folder and shorten_path(folder)
     if not folder or not path:
         return lines
+    if stored is not None:
+        lines += _list_stall_evidence(finding, stored.result)
     lines += [("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")]
     if stored is not None and stored.result.confirm:
         is_first = finding.name == min((a.name for a in stored.result.anomalies), key=severity_sort_key)
         lines += [("then", stored.result.confirm + ("" if is_first else f" --anomaly {finding.name}"))]
     return lines
+
+
+def _list_stall_evidence(finding: Finding, result: RunResult) -> Details:
+    stuck = [each for each in result.stuck_clients or () if each.anomaly == finding.name]
+    evidence = {"stuck_clients": msgspec.to_builtins(stuck), "stacks": result.stacks or ()} if stuck else {}
+    parts = (line.split(maxsplit=1) for line in format_stall_evidence(evidence))
+    return [(label, "".join(text)) for label, *text in parts]
 
 
 def _print_findings(findings: list[Described], *, is_branching: bool) -> None:
