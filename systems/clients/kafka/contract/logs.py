@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Mapping
 from functools import partial
 
+from .....harness.api.capabilities import DefiniteFailure, Fenced
 from ..wire.messages import to_kio_duration
 from .partition import LATEST, TIMEOUT, Partition, Record, Scratch, encode_batch, get_only
 from .session import Untested, Violation, find_error, require_equal
@@ -214,3 +216,22 @@ async def check_stable_offset(topic: Scratch) -> None:
             break
     finally:
         await producer.close()
+
+
+async def check_fencing(topic: Scratch) -> None:
+    """Replace a producer in the middle of a transaction, which a workload does only by chance."""
+    older, newer = (topic.log.producer(transactional_id=topic.name.topic) for _ in range(2))
+    try:
+        await older.start()
+        await older.begin()
+        await older.send(topic.name.topic, b"zombie", partition=0)
+        await newer.start()
+        with contextlib.suppress(Fenced, DefiniteFailure):
+            await older.commit()
+            raise Violation(
+                "EndTxn succeeded after InitProducerId had given the transactional ID to a newer producer, "
+                "expected an error"
+            )
+    finally:
+        await older.close()
+        await newer.close()

@@ -45,8 +45,9 @@ CHECKS: Mapping[str, tuple[str, Check]] = {
     "delete-offsets": ("groups", groups.check_delete_offsets),
     "delete-group": ("groups", groups.check_delete_group),
     "stale-offsets": ("groups", groups.check_stale_offsets),
-    # This is the last to write, because its records are not among the expected ones.
+    # These are the last to write, because their records are not among the expected ones.
     "stable-offset": ("log-transactions", logs.check_stable_offset),
+    "fencing": ("log-transactions", logs.check_fencing),
 }
 """Each check by its name, with the feature that a workload must use for it to run."""
 TOPIC_CONFIG = {

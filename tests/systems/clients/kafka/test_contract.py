@@ -18,6 +18,7 @@ from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.broker.groups.deletion import GroupDeletion
 from chaos_harness.systems.clients.kafka import negotiation
+from chaos_harness.systems.clients.kafka.aiokafka_client import AiokafkaLog
 from chaos_harness.systems.clients.kafka.contract import session, suite
 from chaos_harness.systems.clients.kafka.contract.partition import Record, Scratch, encode_batch
 from chaos_harness.systems.clients.kafka.contract.session import Session
@@ -100,6 +101,15 @@ def keep_offsets(monkeypatch):
     monkeypatch.setattr(GroupDeletion, "_drop_deleted_topics", lambda *_: None)
 
 
+def separate_producers(monkeypatch):
+    create, numbers = AiokafkaLog.producer, itertools.count()
+
+    def rename(log, *, transactional_id=None):
+        return create(log, transactional_id=transactional_id and f"{transactional_id}-{next(numbers)}")
+
+    monkeypatch.setattr(AiokafkaLog, "producer", rename)
+
+
 DELETE_TOO_FAR = misread("DeleteRecords", "offset", lambda offset: offset + 1)
 BROKEN = {
     "fields": rewrite(lambda record, _: record._replace(key=record.key or None)),
@@ -119,6 +129,7 @@ BROKEN = {
     "delete-group": ignore("DeleteGroups"),
     "stale-offsets": keep_offsets,
     "stable-offset": misread("ListOffsets", "isolation_level", lambda _: 0),
+    "fencing": separate_producers,
 }
 
 
