@@ -132,7 +132,6 @@ class Page(msgspec.Struct, frozen=True):
     """(label, text) pairs about the faults, the replicas read and the rate reached."""
     checklist: list[ChecklistRow] = []
     server_failures: list[str] = []
-    stall_evidence: list[str] = []
     server_logs: dict[int, LogExcerpt] = {}
     """The servers' log lines around each anomaly, by the anomaly's number."""
     crash_state: CrashState | None = None
@@ -148,6 +147,7 @@ class Page(msgspec.Struct, frozen=True):
     broken: str = ""
     """The guarantee that the first violation breaks."""
     safe_command: str = ""
+    stall_evidence: list[str] = []
 
 
 def build_report_template_data(run: Run) -> Page:

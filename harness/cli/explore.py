@@ -259,6 +259,7 @@ def run_search(
                     journal=journal,
                     patterns=patterns,
                     observe=observe,
+                    asked=spec,
                 ).run(executor, 1 if states else cores)
 
             run: Callable[[], Exploration] = search_sequences

@@ -166,10 +166,11 @@ class StoreProtocol(WireProtocol):
         else:
             limit_s = HEALTH_S
             reading = f"a read at {node}"
-            lacking = (
-                f"{node} lacks a write to {writer}, so the nodes may not form one cluster "
-                f"(if {writer} is a replica, make it read-only; to test a single server, pass --nodes 1)"
-            )
+            lacking = f"{node} lacks a write to {writer}, so the nodes may not form one cluster"
+            if not self.shards:  # Once the cluster has been healthy, its configuration is not the cause.
+                lacking += (
+                    f" (if {writer} is a replica, make it read-only; to test a single server, pass --nodes 1)"
+                )
         async with self._connect(cluster, node, config) as client:
             with _step(reading):
                 async with asyncio.timeout(HEALTH_S):

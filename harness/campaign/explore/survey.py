@@ -232,8 +232,14 @@ class Survey:
         return {name: off for name, off in self._options.get(workload, {}).items() if name in names}
 
     def adapt(self, spec: Spec) -> Spec:
-        """Return the test for the deeper search, without the options that provoke a failure."""
-        return replace(spec, settings={**spec.settings, **self._get_settings(spec.workload, self._avoided)})
+        """Return the test for the deeper search, without the options that provoke a failure.
+
+        It accepts the findings that need no fault, which it would otherwise attribute to each fault in turn.
+        """
+        calm = (each for each in (*self.cells.values(), *self._trials) if each.fault == CALM)
+        known = sorted({signature for each in calm for signature in each.findings} - {""})
+        settings = {**spec.settings, **self._get_settings(spec.workload, self._avoided)}
+        return replace(spec, settings=settings, accept=(*spec.accept, *known))
 
     def add_to(self, exploration: Exploration) -> None:
         """Add the short runs to the result of the deeper search."""

@@ -111,7 +111,10 @@ def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
         if outage is None:
             continue
         partial = outage.partial_s > outage.total_s / 2
-        yield name, single("outage", "s", outage.total_s, partial=partial, at_least=outage.is_lower_bound)
+        # Most runs end during some fault. That leaves the cost open only if no longer outage has ended.
+        longest = max(outage.periods, key=lambda each: each.end_s - each.start_s, default=None)
+        at_least = outage.unobserved_s > 0 or (longest is not None and longest.unfinished)
+        yield name, single("outage", "s", outage.total_s, partial=partial, at_least=at_least)
     for latency in impact.latencies:
         yield f"{latency.operation} latency", single("latency", "ms", latency.median_ms)
     for measure in impact.measures:

@@ -5,10 +5,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from chaos_harness.harness.api.results import Anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget, Engine
 from chaos_harness.harness.campaign.explore.survey import Survey
 from chaos_harness.harness.campaign.explore.triggers import choose_step
+from chaos_harness.harness.campaign.runs import group_anomalies_by_name
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.reports.survey import build_table, list_notes
 
@@ -59,6 +61,18 @@ def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
         resumed.apply(record)
     assert resumed.propose(may_run=True) is None
     assert resumed.adapt(spec).settings == {"record.fields": True, "fetch.varied.limits": False}
+
+
+@pytest.mark.long
+def test_deeper_search_accepts_only_the_findings_that_need_no_fault(tmp_path):
+    file = tmp_path / "store.toml"
+    file.write_text('protocol = "redis"\nstart = "true {port}"')
+    spec = Spec(system=str(file), workload="set", backend="local")
+    survey = Survey(spec, {}, Budget(1000), tmp_path, None)
+    for fault, signature in (("none", "stale-read:set"), ("kill", "lost-write:set@kill")):
+        [finding] = group_anomalies_by_name([Anomaly(name=signature.partition(":")[0], summary="", ops=())])
+        survey.apply(replace(survey.cells["set", fault], status="failed", findings={signature: finding}))
+    assert survey.adapt(spec).accept == ("stale-read:set",)
 
 
 OPTIONS = "abcdefgh"

@@ -234,3 +234,10 @@ def test_compare_shows_a_new_run_beside_an_old_one(tmp_path):
     assert "| first | 4 | 3.0 s |" in text and "| second | not measured |" in text
     new, old = json.loads(invoke(*words, "--json").stdout)["impact"]
     assert (new["loss"]["writes"], old) == (4, None)
+
+
+@pytest.mark.parametrize(("last_s", "change"), [(2, Change.HIGHER), (6, Change.UNCLEAR)])
+def test_outage_at_the_end_prevents_a_ranking_only_if_it_is_the_longest(last_s, change):
+    outage = Outage(4 + last_s, max(4, last_s), (Period(7, 11), Period(22 - last_s, 22, unfinished=True)))
+    impacts = msgspec.structs.replace(run().impact, writes=outage), run(0, 14).impact
+    assert compare_figures(*(summarize_impacts([each] * 2)["write outage"] for each in impacts)) is change

@@ -80,7 +80,9 @@ class EnumeratingSearch:
         journal: Path | None = None,
         patterns: Sequence[Pattern] = (),
         observe: Callable[[Exploration], object] = lambda exploration: None,
+        asked: Spec | None = None,
     ) -> None:
+        """`asked` identifies the search in the journal, if `spec` may differ when it is resumed."""
         self._spec = spec
         self._budget = budget
         self._root = root
@@ -103,7 +105,7 @@ class EnumeratingSearch:
             default_run=1 if self._selector.pattern_settings else 0,
         )
         self._sizer = BatchSizer(budget, is_simulated=self._variants.plan.backend.simulated)
-        self._journal = open_journal(journal, spec)
+        self._journal = open_journal(journal, asked or spec)
         self._loop = SearchLoop(self, self._journal, budget)
         self._exploration = Exploration(strategy="enumerate")
         self._next_batch = 0
