@@ -5,21 +5,23 @@ checker tells kinds apart, and the faults of the run. Further faults do not cure
 covers the runs that have more of them, or harsher ones.
 
 A store that mishandles a torn write or a disk error shows different anomalies from run to run. One signature,
-such as `wrong-data:torn-write`, therefore accepts all of them, but only in the runs with that damage.
+such as `wrong-data:torn-write`, therefore accepts all of them, but only after that damage.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 
 from msgspec.structs import replace
 
 from ...api import registry
+from ...api.anomalies import Severity, get_anomaly_definition
 from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, SIGNATURE, WRONG_DATA
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
+from ...api.history.ops import Op
 from ...api.results import Anomaly, Result, Verdict
 from ...api.schedule import BEFORE_CRASH
 from ...api.spec import Spec
@@ -55,9 +57,17 @@ def select_disk_damage(faults: Iterable[str]) -> frozenset[str]:
 def covers(pattern: str, signature: str) -> bool:
     """Return True if accepting `pattern` accepts the anomaly of a history that has this signature."""
     (wanted, needed), (found, faults) = _parse(pattern), _parse(signature)
-    if len(faults - {TORN_WRITE}) > 1:
+    damage = select_disk_damage(faults)
+    if pattern.startswith(f"{WRONG_DATA}:"):
+        return all(any(fnmatchcase(each, name) for each in damage) for name in needed)
+    if sum(each != TORN_WRITE and not _only_arms(each) for each in faults) > 1:
         needed.discard(SEVERAL)
-    return fnmatchcase(found, wanted) and includes_kinds(faults | select_disk_damage(faults), needed)
+    return fnmatchcase(found, wanted) and includes_kinds(faults | damage, needed)
+
+
+def _only_arms(kind: str) -> bool:
+    """Return True if the effect of this kind of fault is recorded as another kind."""
+    return kind in fault_kinds() and fault_kinds()[kind].only_arms
 
 
 def _parse(signature: str) -> tuple[str, set[str]]:
@@ -100,14 +110,39 @@ def _rank(signatures: tuple[str, str]) -> tuple[bool, bool, int, str]:
     )
 
 
-def list_faults(history: History) -> set[str]:
-    """Return the kinds of a run's faults, with `TORN_WRITE` if a power loss has torn a write."""
-    events = [
-        op
-        for op in history.injected_faults
-        if op.type == "ok" and op.f in fault_kinds() and not op.value.get("params", {}).get(BEFORE_CRASH)
-    ]
-    return {op.f for op in events} | {TORN_WRITE for op in events if op.value.get("torn_write")}
+def list_faults(history: History) -> dict[str, int]:
+    """Map each kind of fault in a run, and `TORN_WRITE`, to the time when the first one began.
+
+    A crash or a disk error that no operation triggered is omitted.
+    """
+    faults: dict[object, list[Op]] = {}
+    for op in history.injected_faults:
+        faults.setdefault(op.value.get("fault"), []).append(op)
+    began: dict[str, int] = {}
+    for ops in faults.values():
+        events = [
+            op
+            for op in ops
+            if op.type == "ok" and op.f in fault_kinds() and not op.value.get("params", {}).get(BEFORE_CRASH)
+        ]
+        kinds = {op.f for op in events}
+        if ops[-1].value.get("felt") is False:
+            kinds -= DISK_DAMAGE.keys()
+        if any(op.value.get("torn_write") for op in events):
+            kinds.add(TORN_WRITE)
+        if not all(map(_only_arms, kinds)):
+            began = dict.fromkeys(sorted(kinds), ops[0].time) | began
+    return began
+
+
+def _select_faults(anomaly: Anomaly, history: History, faults: Mapping[str, int]) -> list[str]:
+    """Return the faults for a signature, without the damage to a disk that came after the anomaly."""
+    row = get_anomaly_definition(anomaly.name)
+    # The operations of these anomalies need not include the one that observed them.
+    if row.loss or row.at_end or row.severity >= Severity.STUCK or not anomaly.ops:
+        return sorted(faults)
+    seen_ns = history.ops[max(anomaly.ops)].time
+    return sorted(kind for kind, began_ns in faults.items() if kind not in DISK_DAMAGE or began_ns <= seen_ns)
 
 
 def has_accepted_anomaly(results: Iterable[Result]) -> bool:
@@ -127,7 +162,8 @@ def sign_results(
         kind = "" if label in ("", anomaly.name) else f".{label}"
         # In this workload, chance decides whether the update that a store loses is a deletion.
         name = "lost-write" if (anomaly.name, workload) == ("resurrected-delete", "storage") else anomaly.name
-        signature = f"{name}:{workload}{kind}@{'.'.join(sorted(faults))}".removesuffix("@")
+        kinds = ".".join(_select_faults(anomaly, history, faults))
+        signature = f"{name}:{workload}{kind}@{kinds}".removesuffix("@")
         is_accepted = any(covers(each, signature) for each in accepted)
         return replace(anomaly, allowed=is_accepted, data={**anomaly.data, ACCEPT_AS: signature})
 

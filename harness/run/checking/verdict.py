@@ -18,7 +18,7 @@ import msgspec
 from ...api import registry
 from ...api.checker import CheckContext, Checker
 from ...api.errors import UserError
-from ...api.failures import FAILED_RECOVERY, IMPOSSIBLE_REPLY, STALL, Failure, has_accepted_end
+from ...api.failures import FAILED_RECOVERY, IMPOSSIBLE_REPLY, STALL, Failure, has_accepted_end, is_accepted
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
 from ...api.hazards import UnshownHazard
@@ -244,7 +244,8 @@ def compute_verdict(
         is_waived = all(result.verdict is not Verdict.INVALID for result in results)
         if signs and not is_waived:
             replies = (each for each in failures if each.kind == IMPOSSIBLE_REPLY and each.may_be_symptom)
-            masked = {each.signature for each in replies if not (each.excuse or each.doubt)} - {*accepted}
+            proven = (each.signature for each in replies if not (each.excuse or each.doubt))
+            masked = {each for each in proven if not is_accepted(each, accepted)}
         # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
         excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"
         failures = [

@@ -52,10 +52,40 @@ def sign(labels, faults, accepted=()):
         ("wrong-data:torn-write", ["lost-write"], ["power", "disk-error"], "invalid"),
         ("wrong-data:disk-error", ["lost-write"], ["disk-full"], "valid"),
         ("wrong-data:disk-error", ["lost-write"], ["tear"], "invalid"),
+        ("wrong-data:*", ["lost-write"], ["tear"], "valid"),
+        ("wrong-data:*", ["lost-write"], ["power"], "invalid"),
     ],
 )
 def test_signature_accepts_only_its_kind_under_its_faults(accepted, labels, faults, verdict):
     assert sign(labels, faults, [accepted]).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("accepted", "events", "is_accepted"),
+    [
+        ("wrong-data:disk-error", "disk-error felt read", True),
+        ("wrong-data:disk-error", "disk-error unfelt read", False),
+        ("wrong-data:disk-error", "read disk-error felt", False),
+        ("wrong-data:torn-write", "power read", True),
+        ("wrong-data:torn-write", "read power", False),
+        ("stale-read:set@power", "power-at-file power read", True),
+        ("stale-read:set@power", "power-at-file disarm read", False),
+        ("stale-read:set@several", "kill-at-file kill read", False),
+    ],
+)
+def test_signature_needs_faults_that_can_explain_the_anomaly(accepted, events, is_accepted):
+    writer = HistoryWriter(None, count().__next__)
+    for event in events.split():
+        value = {"fault": 0, "targets": ["n1"], "felt": event != "unfelt", "torn_write": event == "power"}
+        for type in ("invoke", "ok"):
+            if event == "read":
+                read = writer.append(0, type, "read")
+            else:
+                writer.append(NEMESIS, type, "heal" if "felt" in event else event, value=value)
+    anomaly = Anomaly(name="stale-read", summary="", ops=(read.index,))
+    result = Result(checker="c", verdict=Verdict.INVALID, anomalies=(anomaly,))
+    [signed] = sign_results([result], "set", writer.to_history(), [accepted])
+    assert signed.anomalies[0].allowed == is_accepted
 
 
 def test_list_omits_what_another_signature_covers():
@@ -80,6 +110,7 @@ def test_listed_signatures_include_a_reply_that_the_anomaly_masks():
     check = partial(compute_verdict, *arguments, scheduled=None, strict=False, failures=[reply], signs=True)
     first = check()
     assert first.masked == ("impossible-reply:time",)
+    assert not check(accepted=["impossible-reply:*"]).masked
     assert check(accepted=list_signatures(first.anomalies)).verdict == "invalid"
     assert check(accepted=[*list_signatures(first.anomalies), *first.masked]).verdict == "valid"
 
