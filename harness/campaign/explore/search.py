@@ -171,10 +171,10 @@ class Exploration(msgspec.Struct, kw_only=True):
         if (states := self.crash_states) and (states.unknown or self.strategy == "states"):
             return states.states >= MIN_STATES and not states.unknown
         checked = self.checked if self.strategy == "branch" else self.runs
+        passed = [each.fault for each in self.survey if each.status in ("passed", "accepted")]
         if self.strategy == "enumerate" and not self.sequences:
-            return not self.unrecovered and any(
-                each.status == "passed" and each.fault != "none" for each in self.survey
-            )
+            return not self.unrecovered and any(fault != "none" for fault in passed)
+        checked -= passed.count("none")  # At least one run with faults must have a verdict.
         return checked > self.unknown and not (self.missed or self.unconfirmed or self.unrecovered)
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.campaign.explore import survey
-from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.explore.search import Cell, Exploration
 from chaos_harness.harness.cli import explore
 from tests.command_line import invoke
 
@@ -48,6 +48,20 @@ def read_list(done):
 def test_key_that_the_search_would_ignore_is_rejected(gate, key):
     done = gate(f"{sys.executable} {{port}}", 'explore = "1m"', key)
     assert (done.exit_code, f"remove '{key.split()[0]}'" in done.output) == (2, True), done.output
+
+
+@pytest.mark.parametrize("deeper", [0, 1])
+@pytest.mark.parametrize("status", ["passed", "accepted", "unknown"])
+def test_search_needs_a_verdict_under_a_fault(status, deeper):
+    calm = Cell(workload="set", fault="none", status="passed")
+    exploration = Exploration(
+        strategy="enumerate",
+        survey=[calm, replace(calm, fault="kill", status=status)],
+        sequences=deeper,
+        runs=2 + deeper,
+        unknown=deeper + (status == "unknown"),
+    )
+    assert exploration.is_conclusive == (status != "unknown")
 
 
 @pytest.mark.real
