@@ -235,8 +235,13 @@ class ProtocolSystem(SingleFileSystem):
         optional = self.protocol.optional_settings.items()
         safe = {name: value for name, value in optional if stated[name] != value and name not in known}
         self._config = {**stated, **safe}
-        features = await self._adopt_remedies(cluster, {*given, *self.adapter.get("settings", {})} - {*safe})
+        fixed = {*given, *self.adapter.get("settings", {})}
+        features = await self._adopt_remedies(cluster, fixed - {*safe})
         self._config = {**self._config, **{name: stated[name] for name in safe}}
+        # The adapter may turn a feature off because it fails in a way that has no known remedy.
+        is_suspect = safe.keys() - self.adopted.keys() and any(each.error for each in features)
+        if is_suspect and all(map(cluster.running, cluster.members)):
+            return await self._adopt_remedies(cluster, fixed)
         return features
 
     async def _adopt_remedies(self, cluster: Cluster, fixed: Collection[str]) -> Sequence[Feature]:

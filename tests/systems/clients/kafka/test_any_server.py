@@ -264,3 +264,18 @@ def test_setting_of_an_adapter_is_forced_only_if_the_feature_is_missing(tmp_path
     assert asyncio.run(system.fit_settings(SimpleNamespace(running=bool, members=["n1"]), ())) == []
     assert list(system.adopted) == ([] if has_idempotence else ["enable.idempotence"])
     assert system._config == plan.spec.config
+
+
+def test_broken_feature_that_an_adapter_turns_off_is_no_obstacle(tmp_path):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"\nsettings."enable.idempotence" = false')
+    plan = resolve_plan(Spec(system=str(file), workload="produce", backend="local"))
+    system = plan.system
+    system._config = plan.spec.config
+
+    async def try_features(*_):
+        return [Feature("records", frozenset({"log"}), "send failed" * system._config["enable.idempotence"])]
+
+    system.try_features = try_features
+    [records] = asyncio.run(system.fit_settings(SimpleNamespace(running=bool, members=["n1"]), ()))
+    assert not records.error
