@@ -62,7 +62,6 @@ FINAL_CONTRACT = Scope("workload")(
     "final.contract",
     True,
     "After the final reads, check the search by time, deletions, and requests that must be rejected",
-    off=False,
 )
 CONTRACT_SETTINGS = (RECORD_FIELDS, COMPRESSION, FINAL_CONTRACT)
 VISIBILITY_DELAY = Scope("harness")(

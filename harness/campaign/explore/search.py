@@ -65,6 +65,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that turn off options of the workload in this run."""
     is_trial: bool = False
     """True if the run repeats a failure with fewer options. It has no place in the table."""
+    is_partial: bool = False
+    """True if an anomaly has ended the run early or masked a wrong reply, so that others may be missing."""
     trigger: str = ""
     """Names the options that provoke the failure, with the evidence."""
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.errors import UserError
+from ...api.log_settings import FINAL_CONTRACT
 from ...api.results import Blame, Verdict
 from ...api.schedule import Fault, Schedule
 from ...api.settings import ANY, Value
@@ -29,7 +30,7 @@ from .enumeration.repertoire import find_repertoire
 from .journal import open_journal
 from .loop import SearchLoop, Task
 from .search import Cell, Exploration
-from .triggers import Options, choose_step, describe_trigger, list_options
+from .triggers import Options, Step, choose_step, describe_trigger, list_options
 from .variants import get_fixed_settings, list_offered_values
 from .workers import open_job_executor
 
@@ -83,6 +84,7 @@ def run_job(job: Job) -> Cell:
         findings=findings,
         folder=str(outcome.folder),
         command=result.repro or "",
+        is_partial=result.has_ended_early or bool(result.masked),
         unrecovered=not findings and result.is_unrecovered,
     )
 
@@ -109,7 +111,7 @@ class Survey:
         self._trials: list[Cell] = []
         self._unsettled: set[str] = set()
         """The workloads whose run without faults, or its first trial, has not finished."""
-        self._triggers: dict[str, Options] = {}
+        self._triggers: dict[str, Step] = {}
         """The options that provoke a failure without faults, by workload."""
         system = registry.load("systems", spec.system)
         rows = []
@@ -190,7 +192,9 @@ class Survey:
         if record.fault == CALM and record.workload in self._calm:
             self._look_for_trigger(self.cells[place])
         for signature, finding in record.findings.items():
-            if finding.signature or not any(covers(each, signature) for each in self.found):
+            if finding.signature or not any(
+                covers(each, signature) for each in self.found.keys() - self._cured
+            ):
                 self.found.setdefault(signature, (finding, record.folder))
 
     def _look_for_trigger(self, cell: Cell) -> None:
@@ -202,12 +206,14 @@ class Survey:
             name: off for name, off in self._options[cell.workload].items() if name not in cell.without
         }
         trials = {
-            Options(each.without.keys() - cell.without): None if each.status == "unknown" else each.signatures
+            Options(each.without.keys() - cell.without): each.signatures
+            if _is_conclusive(each, cell)
+            else None
             for each in self._trials
             if each.workload == cell.workload
         }
         step = choose_step(list(options), cell.signatures, trials)
-        self._triggers[cell.workload] = step.options
+        self._triggers[cell.workload] = step
         settings = self._get_settings(cell.workload, step.options)
         trigger = describe_trigger(step, trials, settings) if settings else ""
         self.cells[cell.workload, CALM] = replace(cell, trigger=trigger)
@@ -221,7 +227,12 @@ class Survey:
 
     @property
     def _avoided(self) -> Options:
-        return Options().union(*self._triggers.values())
+        return Options().union(*(each.options for each in self._triggers.values()))
+
+    @property
+    def _cured(self) -> set[str]:
+        """The signatures that the later runs avoid. If one recurs, it has another cause."""
+        return {signature for each in self._triggers.values() for signature in each.cured}
 
     def _turn_off(self, job: Job, names: Collection[str]) -> Job:
         without = self._get_settings(job.spec.workload, names)
@@ -237,7 +248,7 @@ class Survey:
         It accepts the findings that need no fault, which it would otherwise attribute to each fault in turn.
         """
         calm = (each for each in (*self.cells.values(), *self._trials) if each.fault == CALM)
-        known = sorted({signature for each in calm for signature in each.findings} - {""})
+        known = sorted({signature for each in calm for signature in each.findings} - {"", *self._cured})
         settings = {**spec.settings, **self._get_settings(spec.workload, self._avoided)}
         return replace(spec, settings=settings, accept=(*spec.accept, *known))
 
@@ -254,12 +265,20 @@ class Survey:
                 exploration.unrecovered = exploration.unrecovered or (cell.reason, cell.folder)
 
 
+def _is_conclusive(trial: Cell, failure: Cell) -> bool:
+    """Return False if the trial may lack an anomaly only because it did not look for it."""
+    return trial.status != "unknown" and not (trial.is_partial and failure.signatures - trial.signatures)
+
+
 def _list_runs(spec: Spec, plan: Plan) -> Iterator[tuple[str, Spec]]:
     """Yield the name and the run of each fault that applies to the cluster."""
     yield CALM, replace(spec, time_limit_ms=CALM_MS)
     # A short run has few faults, so each should meet many concurrent requests for the same data.
     offered = list_offered_values(spec, plan).items()
     focus = {name: values[0] for name, values in offered if name in plan.workload.explored_settings}
+    # The run without faults makes the contract checks, and a failed one would fail the whole row.
+    if FINAL_CONTRACT.name in plan.spec.config:
+        focus[FINAL_CONTRACT.name] = False
     spec = replace(spec, settings={**focus, **spec.settings})
     supported = {step.primitive.nemesis or step.primitive.kind for step in find_repertoire(plan, ANY).faults}
     runs = [

@@ -47,6 +47,7 @@ def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
     while task := survey.propose(may_run=True):
         config = resolve_plan(task.job.spec).spec.config
         assert config["record.fields"]
+        assert config["final.contract"] == (task.job.cell.fault == "none")
         found = ["consumer-stuck:produce"] * config["fetch.varied.limits"]
         records.append(replace(task.job.cell, status="accepted" if found else "passed", accepted=found))
         survey.apply(records[-1])
@@ -63,16 +64,27 @@ def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
     assert resumed.adapt(spec).settings == {"record.fields": True, "fetch.varied.limits": False}
 
 
+def finish(survey, *signatures, **fields):
+    """Complete the next run with these findings."""
+    anomalies = {each: Anomaly(name=each.partition(":")[0], summary="", ops=()) for each in signatures}
+    findings = {each: group_anomalies_by_name([anomaly])[0] for each, anomaly in anomalies.items()}
+    cell = survey.propose(may_run=True).job.cell
+    survey.apply(replace(cell, status="failed", findings=findings, **fields))
+
+
 @pytest.mark.long
-def test_deeper_search_accepts_only_the_findings_that_need_no_fault(tmp_path):
-    file = tmp_path / "store.toml"
-    file.write_text('protocol = "redis"\nstart = "true {port}"')
-    spec = Spec(system=str(file), workload="set", backend="local")
-    survey = Survey(spec, {}, Budget(1000), tmp_path, None)
-    for fault, signature in (("none", "stale-read:set"), ("kill", "lost-write:set@kill")):
-        [finding] = group_anomalies_by_name([Anomaly(name=signature.partition(":")[0], summary="", ops=())])
-        survey.apply(replace(survey.cells["set", fault], status="failed", findings={signature: finding}))
-    assert survey.adapt(spec).accept == ("stale-read:set",)
+@pytest.mark.parametrize("is_partial", [False, True])
+def test_anomaly_that_a_complete_trial_avoids_is_reported_again_under_faults(tmp_path, is_partial):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"')
+    spec = Spec(system=str(file), workload="produce", backend="local")
+    survey = Survey(spec, dict.fromkeys(("txn", "group", "eos"), "no"), Budget(1000), tmp_path, None)
+    duplicate, loss = "duplicate:produce", "lost-write:produce"
+    finish(survey, duplicate, loss)
+    finish(survey, duplicate, is_partial=is_partial)
+    finish(survey, f"{duplicate}@kill", f"{loss}@kill")
+    assert list(survey.found) == [duplicate, loss] + [f"{loss}@kill"] * (not is_partial)
+    assert survey.adapt(spec).accept == ((duplicate, loss) if is_partial else (duplicate,))
 
 
 OPTIONS = "abcdefgh"
