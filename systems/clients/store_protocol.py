@@ -159,18 +159,18 @@ class StoreProtocol(WireProtocol):
         if is_replica:
             config = {**config, **self.replica_reads}
             limit_s = config.get(PROBE_TIMEOUT.name, PROBE_TIMEOUT.default) / 1000
-            reading = lacking = (
-                f"the replica {node} does not show a write to {writer} (if it holds no data by design, "
-                f"list it in the adapter's `without_data`; if it lags, increase {PROBE_TIMEOUT.name})"
+            lacking = f"the replica {node} does not show a write to {writer}"
+            advice = (
+                "if it holds no data by design, list it in the adapter's `without_data`; "
+                f"if it lags, increase {PROBE_TIMEOUT.name}"
             )
         else:
             limit_s = HEALTH_S
-            reading = f"a read at {node}"
             lacking = f"{node} lacks a write to {writer}, so the nodes may not form one cluster"
-            if not self.shards:  # Once the cluster has been healthy, its configuration is not the cause.
-                lacking += (
-                    f" (if {writer} is a replica, make it read-only; to test a single server, pass --nodes 1)"
-                )
+            advice = f"if {writer} is a replica, make it read-only; to test a single server, pass --nodes 1"
+        if not self.shards:  # Once the cluster has been healthy, this advice would only hide a failure.
+            lacking += f" ({advice})"
+        reading = lacking if is_replica else f"a read at {node}"
         async with self._connect(cluster, node, config) as client:
             with _step(reading):
                 async with asyncio.timeout(HEALTH_S):
