@@ -281,7 +281,9 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     states = exploration.crash_states
     stored = load_stored_run_outcome(Path(folder)) if folder else None
     alike = [each for each in stored.result.anomalies if each.name == finding.name] if stored else []
-    signatures = [finding.signature] if finding.signature else list_signatures(alike)
+    is_reduced = all(each.is_minimal for each in exploration.reproductions[number : number + 1])
+    listed = list_signatures(alike) if is_reduced else list_signatures((), unreduced=alike)
+    signatures = [finding.signature] if finding.signature else listed
     lines = [("signature", each) for each in signatures]
     if finding.flaws:
         lines += [("flaw", ", ".join(finding.flaws))]
