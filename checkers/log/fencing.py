@@ -63,12 +63,16 @@ def get_transactional_id(seen: Observations, position: int) -> str:
 
 def _report(name: str, one: _Producer, other: _Producer) -> Violation:
     zombie, successor = (one, other) if one.has_committed else (other, one)
+    newer = f"process {successor.first.process} had started with the same ID"
     return Violation(
         name="unfenced-commit",
         where=f"transactional ID {name}",
         sentence=(
-            f"process {zombie.last.process} committed a transaction after process {successor.first.process} "
-            "had started with the same ID, and neither fenced the other"
+            f"process {zombie.last.process} committed a transaction after {newer}, "
+            "and neither fenced the other"
+            if zombie.last.outcome == "ok"
+            else f"a transaction of process {zombie.last.process} took effect, "
+            f"although it had not requested its commit before {newer}"
         ),
         operations=deduplicate_operations((zombie.first, successor.first, zombie.last, successor.last)),
         is_secondary=True,

@@ -34,7 +34,7 @@ from ..campaign.explore.pairs import Scope
 from ..campaign.explore.search import Exploration
 from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
-from ..run.checking.signatures import has_signatures, list_signatures
+from ..run.checking.signatures import generalize, has_signatures, list_signatures
 from ..run.checking.situations import select_situations_of_workload
 from ..run.checking.verdict import RunResult
 from ..run.planning.config_parsing import parse_duration_ms
@@ -141,9 +141,8 @@ def write_reports(
             (unreduced if folder in whole_runs else anomalies).extend(outcome.result.anomalies)
             masked += outcome.result.masked or ()
     states = exploration.crash_states.found if exploration.crash_states and has_signatures(spec) else []
-    exploration.accept = sorted(
-        {*list_signatures(anomalies, unreduced), *masked}.union(*(each.signatures for each in states))
-    )
+    listed = generalize(list_signatures(anomalies, unreduced), (*anomalies, *unreduced))
+    exploration.accept = sorted({*listed, *masked}.union(*(each.signatures for each in states)))
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
     verdict = format_verdict(exploration, failed_starts)

@@ -17,7 +17,7 @@ from fnmatch import fnmatchcase
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.anomalies import Severity, get_anomaly_definition
+from ...api.anomalies import WORST_FIRST, Severity, get_anomaly_definition
 from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, SIGNATURE, WRONG_DATA
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
@@ -29,6 +29,7 @@ from ...faults.implied_kinds import includes_kinds
 
 SEVERAL = "several"
 """Stands for any two or more kinds of fault, if it is unknown which of them an anomaly needs."""
+ANY_FAULT = "any"
 TORN_WRITE = "torn-write"
 DISK_DAMAGE = {TORN_WRITE: TORN_WRITE, "disk-error": "disk-error", "disk-full": "disk-error"}
 """The name in a `WRONG_DATA` signature for each kind of fault that has one."""
@@ -60,6 +61,8 @@ def covers(pattern: str, signature: str) -> bool:
     damage = select_disk_damage(faults)
     if pattern.startswith(f"{WRONG_DATA}:"):
         return all(any(fnmatchcase(each, name) for each in damage) for name in needed)
+    if faults:
+        needed.discard(ANY_FAULT)
     if sum(each != TORN_WRITE and not _only_arms(each) for each in faults) > 1:
         needed.discard(SEVERAL)
     return fnmatchcase(found, wanted) and includes_kinds(faults | damage, needed)
@@ -92,6 +95,25 @@ def list_signatures(anomalies: Iterable[Anomaly], unreduced: Iterable[Anomaly] =
         if signature and not (exact and any(covers(each, exact) for each in needed)):
             needed.append(signature)
     return sorted(needed)
+
+
+def generalize(signatures: Collection[str], anomalies: Iterable[Anomaly]) -> list[str]:
+    """Replace the faults in a search's signatures with `ANY_FAULT`, except in those of a loss.
+
+    Many faults have the same effect, such as a client that starts again, so chance decides which of them
+    exposes a bug. A loss keeps its faults, because each of them tests another part of durability.
+    """
+    names = {str(each.data[ACCEPT_AS]).partition("@")[0] for each in anomalies if ACCEPT_AS in each.data}
+    lossless = {each for each in names if not _is_loss(each)}
+    parts = ((each, *each.partition("@")) for each in signatures)
+    return sorted({f"{name}@{ANY_FAULT}" if at and name in lossless else each for each, name, at, _ in parts})
+
+
+def _is_loss(signature: str) -> bool:
+    """Return True if the anomaly or its kind, as in `nonlinearizable:register.lost-write`, is a loss."""
+    return any(
+        get_anomaly_definition(each).loss for each in re.split("[:.]", signature) if each in WORST_FIRST
+    )
 
 
 def _widen(anomaly: Anomaly) -> str:

@@ -11,7 +11,7 @@ from chaos_harness.harness.api.failures import Failure
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.run.checking.signatures import list_signatures, sign_results
+from chaos_harness.harness.run.checking.signatures import generalize, list_signatures, sign_results
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 STALE = "nonlinearizable:register.stale-read"
@@ -45,6 +45,8 @@ def sign(labels, faults, accepted=()):
         (f"{STALE}@several", ["stale-read"], ["kill", "pause"], "valid"),
         (f"{STALE}@several", ["stale-read"], ["kill", "kill"], "invalid"),
         (f"{STALE}@several", ["stale-read"], ["tear"], "invalid"),
+        (f"{STALE}@any", ["stale-read"], ["pause"], "valid"),
+        (f"{STALE}@any", ["stale-read"], [], "invalid"),
         ("nonlinearizable:*@power", ["lost-write"], ["power"], "valid"),
         (f"{STALE}@kill", ["stale-read"], ["power"], "valid"),
         (f"{STALE}@power", ["stale-read"], ["kill"], "invalid"),
@@ -91,6 +93,18 @@ def test_signature_needs_faults_that_can_explain_the_anomaly(accepted, events, i
 def test_list_omits_what_another_signature_covers():
     found = [*sign(["stale-read", "lost-write"], ["kill"]).anomalies, *sign(["stale-read"], []).anomalies]
     assert list_signatures(found) == ["nonlinearizable:register.lost-write@kill", STALE]
+
+
+def test_only_a_loss_keeps_its_faults_in_the_list_of_a_search():
+    found = [
+        *sign(["stale-read", "lost-write"], ["power"]).anomalies,
+        *sign(["stale-read"], ["pause"]).anomalies,
+    ]
+    assert generalize([*list_signatures(found), "crash:Error@Log.read"], found) == [
+        "crash:Error@Log.read",
+        "nonlinearizable:register.lost-write@power",
+        f"{STALE}@any",
+    ]
 
 
 def test_unreduced_finding_is_widened_unless_it_is_known():
