@@ -23,7 +23,7 @@ from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
 from ..api.formatting import format_count, shorten_path
-from ..api.results import Anomaly, Verdict
+from ..api.results import Anomaly, Blame, Verdict
 from ..api.spec import Spec
 from ..campaign.coverage import describe_how_to_reach
 from ..campaign.engine import Budget
@@ -308,6 +308,10 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     path = folder and shorten_path(folder)
     if not folder or not path:
         return lines
+    if exploration.survey and alike and alike[0].blame is Blame.CONFIGURATION:
+        lines += [
+            ("blame", line.split(maxsplit=1)[1]) for line in format_blame(msgspec.to_builtins(alike[0]))
+        ]
     if stored is not None:
         lines += _list_stall_evidence(finding, stored.result)
     lines += [("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")]
