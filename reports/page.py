@@ -207,7 +207,7 @@ def build_report_template_data(run: Run) -> Page:
         not_shown=read_hazards(result),
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
-        broken=violations[0].guarantee if violations else "",
+        broken=next((each.guarantee for each in violations if each.guarantee), ""),
         safe_command=format_safe_command(violations, result),
         all_the_same=explain_invalid_verdict(
             str(result.get("promise") or ""),

@@ -116,6 +116,15 @@ def test_the_command_of_a_row_shows_its_anomaly(name, row, tmp_path):
     check_report(folder, row.expect[0])
 
 
+@pytest.mark.campaign
+@pytest.mark.parametrize("seed", range(5))
+def test_late_requests_of_an_old_client_are_not_blamed_on_the_broker(seed, tmp_path):
+    options = "--workload txn --nemesis late-requests --set client=aiokafka-plain --time-limit 20s --json"
+    output = invoke("test", *options.split(), "--seed", str(seed), "--out", tmp_path).stdout
+    [run] = json.loads(output.splitlines()[0])["runs"]
+    assert [each["name"] for each in run["anomalies"] if "server" in each["blame"]] == []
+
+
 def check_report(folder, anomaly):
     """Check that a report states the broken guarantee, and draws a violation with what led to it."""
     page = build_report_template_data(read_run_directory(folder))
