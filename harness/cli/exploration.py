@@ -309,9 +309,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     if not folder or not path:
         return lines
     if exploration.survey and alike and alike[0].blame is Blame.CONFIGURATION:
-        lines += [
-            ("blame", line.split(maxsplit=1)[1]) for line in format_blame(msgspec.to_builtins(alike[0]))
-        ]
+        lines += _split_labels(format_blame(msgspec.to_builtins(alike[0])))
     if stored is not None:
         lines += _list_stall_evidence(finding, stored.result)
     lines += [("kept", path), ("next", f"chaos {command} {shlex.quote(path)}")]
@@ -324,7 +322,11 @@ def _list_details(exploration: Exploration, number: int) -> Details:
 def _list_stall_evidence(finding: Finding, result: RunResult) -> Details:
     stuck = [each for each in result.stuck_clients or () if each.anomaly == finding.name]
     evidence = {"stuck_clients": msgspec.to_builtins(stuck), "stacks": result.stacks or ()} if stuck else {}
-    parts = (line.split(maxsplit=1) for line in format_stall_evidence(evidence))
+    return _split_labels(format_stall_evidence(evidence))
+
+
+def _split_labels(lines: Sequence[str]) -> Details:
+    parts = (line.split(maxsplit=1) for line in lines)
     return [(label, "".join(text)) for label, *text in parts]
 
 

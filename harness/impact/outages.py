@@ -154,16 +154,14 @@ class Stream:
             # A client that cannot connect records nothing.
             sent = bisect_left(self._starts, (end + resumed) // 2) - bisect_left(self._starts, end)
             is_silent = sent <= frame.clients and resumed - end > max(self._limit, IDLE_FACTOR * interval)
-            middle = (end + resumed) // 2
-            is_silent = is_silent and not self._busy.overlaps(middle, middle)
+            is_silent = is_silent and not self._is_busy(end, resumed)
             if is_silent or resumed - end < MIN_OUTAGE:
                 end = resumed
             has_collapsed = resumed == frame.end and len(unusual) >= MIN_FAILURES
             if not has_collapsed:
                 start = max(start, self._first_fault)
             # Clients that are blocked in other requests may not have tried a running node.
-            centre = (start + end) // 2
-            if len(unusual) < MIN_REJECTIONS and self._busy.overlaps(centre, centre):
+            if len(unusual) < MIN_REJECTIONS and self._is_busy(start, end):
                 unusual = [r for r in unusual if not self._is_avoidable(r)]
             if end - start >= self._limit:
                 yield Wait(unit, Span(start, end), bool(blocked) or is_silent or len(unusual) >= MIN_FAILURES)
@@ -206,6 +204,11 @@ class Stream:
                 clusters[-1].requests.append(request)
                 successes = 0
         return clusters
+
+    def _is_busy(self, start: int, end: int) -> bool:
+        """Return True if a request of another kind was blocked in the middle of this period."""
+        middle = (start + end) // 2
+        return self._busy.overlaps(middle, middle)
 
     def _is_avoidable(self, request: Request) -> bool:
         """Return True if the request went to a dead node, although any other node could have served it."""

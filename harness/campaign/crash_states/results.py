@@ -20,7 +20,7 @@ class Cause(msgspec.Struct, frozen=True):
     """A failure's signature, or `WRONG_DATA` for the checkers' anomalies, of which one cause has several."""
     damage: frozenset[str] = frozenset()
     disk: frozenset[str] = frozenset()
-    """What the signature of wrong data requires: a torn write, a disk error, or both."""
+    """The damage that the signature of wrong data names: a torn write, a disk error, or both."""
 
     def explains(self, other: Cause) -> bool:
         """Return True if `other` is the same finding.

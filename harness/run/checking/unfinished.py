@@ -1,4 +1,4 @@
-"""What a history proves if chaos has ended the run before its final reads were complete."""
+"""Withdraws the anomalies that are unproven because chaos ended the run before its final reads did."""
 
 from __future__ import annotations
 
