@@ -107,7 +107,7 @@ def _ends_one_short(ledger: Ledger) -> bool:
 
 
 def _measure_omissions(ledgers: Sequence[Ledger], requests: Sequence[tuple[int, Committed]]) -> Facts:
-    """Count the requests that left out a partition whose finished records then waited for further input."""
+    """Count the requests that left out a partition whose finished records then stayed uncommitted."""
     run = ledgers[0].run
 
     def is_omitted(ledger: Ledger, time: int, request: Committed) -> bool:
@@ -122,14 +122,26 @@ def _measure_omissions(ledgers: Sequence[Ledger], requests: Sequence[tuple[int, 
         if (last := ledger.get_last_commit(time)) is not None and last.time >= write.time:
             return False  # The partition was committed since, but with too low an offset.
         commit = ledger.find_covering_commit(waiting[0].input)
-        return commit is None or ledger.list_entries(offset, commit.offset)[-1].sent_ns > time
+        if commit is None or ledger.list_entries(offset, commit.offset)[-1].sent_ns > time:
+            return True
+        # A crash may have come between the commits of two partitions, so only an orderly handover counts.
+        return any(
+            time < at < commit.time and run.is_orderly(request.instance, time, at)
+            for at, _ in ledger.handovers
+        ) and ledger.partition in run.get_assignment(request.instance, ledger.group, time)
 
-    omitting = sum(any(is_omitted(ledger, *request) for ledger in ledgers) for request in requests)
-    if omitting >= FEW and 20 * omitting >= len(requests):
+    # An instance with one partition has none to leave out.
+    relevant = [
+        (time, each)
+        for time, each in requests
+        if len(run.get_assignment(each.instance, each.group, time)) != 1
+    ]
+    omitting = sum(any(is_omitted(ledger, *request) for ledger in ledgers) for request in relevant)
+    if omitting >= FEW and 20 * omitting >= len(relevant):
         yield (
             "omits-partitions",
             f"{omitting} of {len(requests)} commits left out a partition that had finished records, "
-            "which then stayed uncommitted until its next input",
+            "which then stayed uncommitted until its next input or owner",
         )
 
 

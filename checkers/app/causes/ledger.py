@@ -83,7 +83,8 @@ class Ledger:
             offset, process = event.offsets[partition], run.get_process(event.instance, time)
             self.commits.append(Commit(time, effective_ns, offset, event, process, highest))
             highest = max(highest, offset)
-        self.fetches = list_fetches(run, partition, self.get_committed_offset)
+        self.handovers = run.list_handovers(group, partition)
+        self.fetches = list_fetches(run, partition, self.get_committed_offset, self.handovers)
 
     def get_last_commit(self, time: int) -> Commit | None:
         index = bisect_right(self.commits, time, key=lambda commit: commit.effective_ns)

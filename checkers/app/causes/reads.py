@@ -34,7 +34,7 @@ class Start(msgspec.Struct, frozen=True):
     position: int | None = None
     """The offset at which the same process would have continued."""
     is_return: bool = False
-    """True if another process has read the partition since this one last did."""
+    """True if another process has had the partition since this one last read it."""
 
 
 class Fetch(msgspec.Struct, frozen=True):
@@ -50,7 +50,12 @@ class Fetch(msgspec.Struct, frozen=True):
     process: str = ""
 
 
-def list_fetches(run: Run, partition: str, committed_at: Callable[[int], int | None]) -> list[Fetch]:
+def list_fetches(
+    run: Run,
+    partition: str,
+    committed_at: Callable[[int], int | None],
+    handovers: Sequence[tuple[int, str]] = (),
+) -> list[Fetch]:
     """Return the fetches of a partition in time order. `committed_at` gives the committed offset."""
     activity = run.activity
     assigned = activity.iter_events_of_type(PartitionsAssigned)
@@ -80,8 +85,10 @@ def list_fetches(run: Run, partition: str, committed_at: Callable[[int], int | N
         # A fetch that was in flight during a rebalance is answered after it, at the old position.
         since = 0 if own is None else max(own.start.time, own.time - SOON_NS)
         rebalanced = _find_latest(rebalances, since, time)
-        is_return = own is not None and any(
-            each.start.time > own.time and each.process != process for each in fetches[-1:]
+        # An evicted member may have fetched after its successor began, so the assignments count too.
+        is_return = own is not None and (
+            any(each.start.time > own.time and each.process != process for each in fetches[-1:])
+            or any(own.time < at <= time and owner == process for at, owner in handovers)
         )
         committed = committed_at(rebalanced or time)
         # An evicted member fetches on until it notices, and has not got the partition back.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from functools import cached_property
+from itertools import pairwise
 
 from ....harness.api.client_activity import ClientActivity, Committed, PartitionsAssigned
 from ....harness.api.node import NodeEvent
@@ -58,6 +59,20 @@ class Run:
             for time, each in self.assignments.get(instance, ())
             if process and partition in each.partitions and self.get_process(instance, time) == process
         ]
+
+    def get_assignment(self, instance: str, group: str, time: int) -> Sequence[str]:
+        """Return the partitions that a group had last given to an instance."""
+        own = reversed(self.assignments.get(instance, ()))
+        return next((each.partitions for at, each in own if at <= time and each.group == group), ())
+
+    def list_handovers(self, group: str, partition: str) -> list[tuple[int, str]]:
+        """Return the times at which a group moved a partition to another process, and that process."""
+        owners = (
+            (time, self.get_process(each.instance, time))
+            for time, each in self.activity.iter_events_of_type(PartitionsAssigned)
+            if each.group == group and partition in each.partitions
+        )
+        return [new for old, new in pairwise(owners) if old[1] != new[1]]
 
     def list_commits(self, start: int, end: int) -> list[tuple[int, Committed]]:
         """Return the commits that took effect from `start` until before `end`, with their request times."""
