@@ -14,7 +14,7 @@ from ..harness.api.formatting import format_percentage
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
 from ..harness.api.results import Anomaly
-from ..harness.api.symptoms import SECONDARY, drop_symptoms
+from ..harness.api.symptoms import RULED_OUT, SECONDARY, drop_symptoms
 from ..harness.histories.fault_intervals import Outage
 from ..harness.histories.timeline import (
     RankedEntry,
@@ -93,7 +93,9 @@ def group_findings_into_anomalies(
         proven_at.append(find_proof_time(first, ops))
         whole = out_of(first)
         instances = msgspec.json.decode(msgspec.json.encode(group[:MAX_INSTANCES]))
-        rank = {SECONDARY: True} if SECONDARY in first.detail else {}
+        marks: dict[str, Any] = {SECONDARY: True} if SECONDARY in first.detail else {}
+        if ruled_out := {str(cause) for finding in group for cause in finding.detail.get(RULED_OUT, ())}:
+            marks[RULED_OUT] = sorted(ruled_out)
         anomalies.append(
             Anomaly(
                 name=name,
@@ -106,7 +108,7 @@ def group_findings_into_anomalies(
                 story=build_short_timeline(explanation.beats),
                 allowed=name in allowed,
                 cause=first.cause,
-                data={**explanation.data, **rank, "instances": instances},
+                data={**explanation.data, **marks, "instances": instances},
                 writes=_list_lost_writes(name, group),
             )
         )

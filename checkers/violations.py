@@ -18,7 +18,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
 from ..harness.api.results import NO_FINAL_READ, Result, StepKind, StepRole, TimelineEntry, Verdict
-from ..harness.api.symptoms import SECONDARY
+from ..harness.api.symptoms import RULED_OUT, SECONDARY
 from ..harness.histories.fault_intervals import find_fault_intervals
 from ..harness.histories.timeline import RankedEntry, mark_violation
 from .findings import AnomalyInstance, Explanation, group_findings_into_anomalies
@@ -42,6 +42,8 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     """Returns the steps of the explanation, of which the last breaks the guarantee and contradicts the first.
     It is called only if the violation is reported in full. By default, each of `operations` is a step.
     """
+    ruled_out: tuple[Cause, ...] = ()
+    """The causes of this type of anomaly that cannot explain this instance."""
 
 
 def result_from_violations(
@@ -96,6 +98,7 @@ def result_from_violations(
 
 
 def _convert_violation_to_finding(violation: Violation) -> AnomalyInstance:
+    detail = {SECONDARY: violation.is_secondary, RULED_OUT: violation.ruled_out}
     return AnomalyInstance(
         name=violation.name,
         partition=violation.where,
@@ -105,7 +108,7 @@ def _convert_violation_to_finding(violation: Violation) -> AnomalyInstance:
             )
         ),
         value=violation.value,
-        detail={SECONDARY: True} if violation.is_secondary else {},
+        detail={key: value for key, value in detail.items() if value},
         cause=violation.cause,
     )
 

@@ -11,6 +11,7 @@ import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Operation
 from ..real_time import get_end_index
 from ..violations import Violation, deduplicate_operations
@@ -76,6 +77,8 @@ def _report(name: str, one: _Producer, other: _Producer) -> Violation:
         ),
         operations=deduplicate_operations((zombie.first, successor.first, zombie.last, successor.last)),
         is_secondary=True,
+        # A late request can end a transaction, but cannot make the broker acknowledge a fenced commit.
+        ruled_out=(Cause.LATE_REQUEST,) if zombie.last.outcome == "ok" else (),
     )
 
 

@@ -29,6 +29,7 @@ from .history.history import History
 from .history.ops import FINAL_AT, Op
 from .permitted_anomalies import Cost, Strain
 from .results import Anomaly, Blame, UnsafeSetting
+from .symptoms import list_possible_causes
 from .wall_time import WallTime, find_absences
 from .wire_protocol import FORCED, PROTOCOL_SETTING
 
@@ -143,7 +144,7 @@ def _list_explanations(anomaly: Anomaly, costs: tuple[Cost, ...]) -> list[Cost]:
     accounting = [cost for cost in costs if anomaly.cause in cost.permits]
     if accounting or anomaly.cause in BLAME_BY_CAUSE:
         return accounting
-    signs = get_anomaly_definition(anomaly.name).causes | {anomaly.name}
+    signs = list_possible_causes(anomaly) | {anomaly.name}
     return [cost for cost in costs if signs.intersection(cost.permits)]
 
 

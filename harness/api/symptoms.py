@@ -15,6 +15,8 @@ from .results import Anomaly, Result, Verdict
 
 SECONDARY = "secondary"
 """Key in `Anomaly.data` that is true for a secondary anomaly."""
+RULED_OUT = "ruled_out"
+"""Key in `Anomaly.data` for the causes of its type that cannot explain this anomaly."""
 _OF_COORDINATION = frozenset({"unfenced-commit", "unstable-read", "phantom-offset"})
 """Anomalies that the loss of records in another partition does not explain."""
 
@@ -63,4 +65,9 @@ def _are_related(symptom: Anomaly, other: Anomaly) -> bool:
 
 
 def _list_causes(anomaly: Anomaly) -> set[str]:
-    return {*get_anomaly_definition(anomaly.name).causes, *filter(None, [anomaly.cause])}
+    return {*list_possible_causes(anomaly), *filter(None, [anomaly.cause])}
+
+
+def list_possible_causes(anomaly: Anomaly) -> frozenset[str]:
+    """Return the causes that the anomaly's type can have, except for those that its checker has ruled out."""
+    return get_anomaly_definition(anomaly.name).causes.difference(anomaly.data.get(RULED_OUT, ()))

@@ -79,3 +79,14 @@ def test_the_violation_may_be_that_of_another_checker():
 def test_a_general_rule_needs_its_guarantee(name, context):
     assert find_names(load(name), "log")
     assert not find_names(load(name), "log", **context)
+
+
+def test_a_late_request_does_not_explain_an_acknowledged_commit_of_a_zombie():
+    history = load("two-producers-alternate-with-one-id")
+    context = CheckContext(workload="txn", system="broker", config={"client": "aiokafka-plain"})
+    [unfenced] = compute_verdict(history, context, ["log"], scheduled=None).anomalies
+    assert (unfenced.name, unfenced.blame) == ("unfenced-commit", "server")
+    elsewhere = Anomaly(name="aborted-read", summary="", ops=(), where="t/1")
+    assert drop_symptoms([elsewhere, unfenced]) == (elsewhere, unfenced)
+    unacknowledged = msgspec.structs.replace(unfenced, data={SECONDARY: True})
+    assert drop_symptoms([elsewhere, unacknowledged]) == (elsewhere,)

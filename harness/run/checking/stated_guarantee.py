@@ -23,6 +23,7 @@ from ...api.stated_guarantee import (
     describe_stated,
     get_stated,
 )
+from ...api.symptoms import list_possible_causes
 from ...drivers.command import LIBRDKAFKA
 from ...drivers.kafka import ROLE
 
@@ -60,7 +61,7 @@ def review_blame(
             costs.append(Cost(ORDER.name, "none", "real-time", (Cause.STALE_COPY,), note=DESCRIPTIVE))
         if driver == LIBRDKAFKA and faults.ops and _has_driven_transactions(history, config):
             costs.append(Cost("driver", driver, "none", (Cause.LATE_REQUEST,), Blame.CLIENT, note=NO_KIP_890))
-        signs = {anomaly.name, *row.causes}
+        signs = {anomaly.name, *list_possible_causes(anomaly)}
         if has_loss and anomaly.name.startswith(CYCLES):
             signs.add(Cause.GONE)
         for cost in costs:
