@@ -19,7 +19,7 @@ from .exploration import write_reports
 from .explore import BRANCHING_DEFAULTS, SearchRequest, run_search
 from .series_options import SeriesOptions
 
-SHOWN_LABELS = ("signature", "cause", "note", "steps", "repeat", "next")
+SHOWN_LABELS = ("signature", "cause", "blame", "note", "steps", "repeat", "next")
 
 
 def fit_test(test: Test, engine: Engine) -> Test:

@@ -34,7 +34,7 @@ from ..campaign.explore.pairs import Scope
 from ..campaign.explore.search import Exploration
 from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
-from ..run.checking.signatures import generalize, has_signatures, list_signatures
+from ..run.checking.signatures import has_signatures, list_search_signatures, list_signatures
 from ..run.checking.situations import select_situations_of_workload
 from ..run.checking.verdict import RunResult
 from ..run.planning.config_parsing import parse_duration_ms
@@ -141,7 +141,8 @@ def write_reports(
             (unreduced if folder in whole_runs else anomalies).extend(outcome.result.anomalies)
             masked += outcome.result.masked or ()
     states = exploration.crash_states.found if exploration.crash_states and has_signatures(spec) else []
-    listed = generalize(list_signatures(anomalies, unreduced), (*anomalies, *unreduced))
+    avoided = {signature for cell in exploration.survey for signature in cell.avoided}
+    listed = list_search_signatures(anomalies, unreduced, avoided)
     exploration.accept = sorted({*listed, *masked}.union(*(each.signatures for each in states)))
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
@@ -206,6 +207,8 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
         return f"unknown: {result}, but {shorten_path(states.inconclusive[1] or '')} was inconclusive"
     if states and exploration.strategy == "states":
         return f"unknown: {result}, so increase the budget"
+    if untested := exploration.list_untested():
+        return f"unknown: {result}, but no verdict was reached for {', '.join(untested)}"
     if exploration.missed:
         return f"unknown: {result}, but the search never reached {', '.join(exploration.missed)}"
     if exploration.unconfirmed:
@@ -308,7 +311,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     path = folder and shorten_path(folder)
     if not folder or not path:
         return lines
-    if exploration.survey and alike and alike[0].blame is Blame.CONFIGURATION:
+    if exploration.survey and {each.blame for each in alike} == {Blame.CONFIGURATION}:
         lines += _split_labels(format_blame(msgspec.to_builtins(alike[0])))
     if stored is not None:
         lines += _list_stall_evidence(finding, stored.result)

@@ -66,13 +66,17 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     is_trial: bool = False
     """True if the run repeats a failure with fewer options. It has no place in the table."""
     is_partial: bool = False
-    """True if an anomaly has ended the run early or masked a wrong reply, so that others may be missing."""
+    """True if an anomaly has ended the run early, so that others may be missing."""
     trigger: str = ""
     """Names the options that provoke the failure, with the evidence."""
+    avoided: list[str] = []
+    """The signatures that disappear without those options."""
+    masked: list[str] = []
+    """The signatures of the wrong replies that the findings may explain."""
 
     @property
     def signatures(self) -> frozenset[str]:
-        return frozenset((*self.findings, *self.accepted))
+        return frozenset((*self.findings, *self.accepted, *self.masked))
 
 
 class Exploration(msgspec.Struct, kw_only=True):
@@ -167,11 +171,21 @@ class Exploration(msgspec.Struct, kw_only=True):
         self.seconds = round(budget.elapsed_seconds, 2)
         self.never = [name for name in situations if name not in self.reached]
 
+    def list_untested(self) -> list[str]:
+        """Return the workloads whose short runs with faults, or without, were all inconclusive."""
+        statuses: dict[str, set[str]] = {}
+        for cell in (each for each in self.survey if each.status != "not run"):
+            name = f"{cell.workload} {'without' if cell.fault == 'none' else 'under'} faults"
+            statuses.setdefault(name, set()).add(cell.status)
+        return [name for name, each in statuses.items() if each == {"unknown"}]
+
     @property
     def is_conclusive(self) -> bool:
         """True if the absence of findings means something: a run got a verdict, and nothing is in doubt."""
         if (states := self.crash_states) and (states.unknown or self.strategy == "states"):
             return states.states >= MIN_STATES and not states.unknown
+        if self.list_untested():
+            return False
         checked = self.checked if self.strategy == "branch" else self.runs
         passed = [each.fault for each in self.survey if each.status in ("passed", "accepted")]
         if self.strategy == "enumerate" and not self.sequences:

@@ -84,7 +84,8 @@ def run_job(job: Job) -> Cell:
         findings=findings,
         folder=str(outcome.folder),
         command=result.repro or "",
-        is_partial=result.has_ended_early or bool(result.masked),
+        is_partial=result.has_ended_early,
+        masked=list(result.masked or ()),
         unrecovered=not findings and result.is_unrecovered,
     )
 
@@ -216,7 +217,7 @@ class Survey:
         self._triggers[cell.workload] = step
         settings = self._get_settings(cell.workload, step.options)
         trigger = describe_trigger(step, trials, settings) if settings else ""
-        self.cells[cell.workload, CALM] = replace(cell, trigger=trigger)
+        self.cells[cell.workload, CALM] = replace(cell, trigger=trigger, avoided=sorted(step.cured))
         if trials or step.trial is None:
             self._unsettled.discard(cell.workload)
         if step.trial is not None:

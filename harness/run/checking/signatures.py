@@ -17,7 +17,7 @@ from fnmatch import fnmatchcase
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.anomalies import WORST_FIRST, Severity, get_anomaly_definition
+from ...api.anomalies import WORST_FIRST, Cause, Row, Severity, get_anomaly_definition
 from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, SIGNATURE, WRONG_DATA
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
@@ -30,6 +30,7 @@ from ...faults.implied_kinds import includes_kinds
 SEVERAL = "several"
 """Stands for any two or more kinds of fault, if it is unknown which of them an anomaly needs."""
 ANY_FAULT = "any"
+NO_FAULT = "none"
 TORN_WRITE = "torn-write"
 DISK_DAMAGE = {TORN_WRITE: TORN_WRITE, "disk-error": "disk-error", "disk-full": "disk-error"}
 """The name in a `WRONG_DATA` signature for each kind of fault that has one."""
@@ -61,8 +62,7 @@ def covers(pattern: str, signature: str) -> bool:
     damage = select_disk_damage(faults)
     if pattern.startswith(f"{WRONG_DATA}:"):
         return all(any(fnmatchcase(each, name) for each in damage) for name in needed)
-    if faults:
-        needed.discard(ANY_FAULT)
+    needed.discard(ANY_FAULT if faults - {NO_FAULT} else NO_FAULT)
     if sum(each != TORN_WRITE and not _only_arms(each) for each in faults) > 1:
         needed.discard(SEVERAL)
     return fnmatchcase(found, wanted) and includes_kinds(faults | damage, needed)
@@ -97,23 +97,58 @@ def list_signatures(anomalies: Iterable[Anomaly], unreduced: Iterable[Anomaly] =
     return sorted(needed)
 
 
-def generalize(signatures: Collection[str], anomalies: Iterable[Anomaly]) -> list[str]:
-    """Replace the faults in a search's signatures with `ANY_FAULT`, except in those of a loss.
+def list_search_signatures(
+    anomalies: Sequence[Anomaly], unreduced: Sequence[Anomaly] = (), avoided: Collection[str] = ()
+) -> list[str]:
+    """Return the signatures with which a later search accepts the findings of this one.
+
+    The runs with faults went without the options that provoke the `avoided` signatures.
+    """
+    anomalies = [_narrow(each) if each.data.get(ACCEPT_AS) in avoided else each for each in anomalies]
+    exact = [str(each.data[ACCEPT_AS]) for each in (*anomalies, *unreduced) if ACCEPT_AS in each.data]
+    listed = list_signatures(anomalies, unreduced)
+    names = {each.partition("@")[0] for each in exact}
+    wide = [f"{name}@{ANY_FAULT}" for name in names if _needs_any_fault(name, listed)]
+
+    def select_uncovered(found: Iterable[Anomaly]) -> list[Anomaly]:
+        return [each for each in found if not any(covers(x, each.data.get(ACCEPT_AS, "")) for x in wide)]
+
+    return sorted([*wide, *list_signatures(select_uncovered(anomalies), select_uncovered(unreduced))])
+
+
+def _needs_any_fault(name: str, signatures: Iterable[str]) -> bool:
+    """Return True if the faults in an anomaly's signatures are incidental.
 
     Many faults have the same effect, such as a client that starts again, so chance decides which of them
-    exposes a bug. A loss keeps its faults, because each of them tests another part of durability.
+    exposes a bug. A loss keeps its faults, because each of them tests another part of durability. So does an
+    anomaly that a loss can cause, unless it has followed both a restart and other faults.
     """
-    names = {str(each.data[ACCEPT_AS]).partition("@")[0] for each in anomalies if ACCEPT_AS in each.data}
-    lossless = {each for each in names if not _is_loss(each)}
-    parts = ((each, *each.partition("@")) for each in signatures)
-    return sorted({f"{name}@{ANY_FAULT}" if at and name in lossless else each for each, name, at, _ in parts})
+    seen = [faults for each, faults in map(_parse, signatures) if each == name and faults - {NO_FAULT}]
+    if any(map(_is_loss, _list_rows(name))):
+        return False
+    if _may_be_loss(name):
+        return len(seen) > 1 and any(includes_kinds(faults, ["stop"]) for faults in seen)
+    return bool(seen)
 
 
-def _is_loss(signature: str) -> bool:
-    """Return True if the anomaly or its kind, as in `nonlinearizable:register.lost-write`, is a loss."""
-    return any(
-        get_anomaly_definition(each).loss for each in re.split("[:.]", signature) if each in WORST_FIRST
-    )
+def _list_rows(name: str) -> list[Row]:
+    """Return the definitions of the anomaly and of its kind, as in `nonlinearizable:register.lost-write`."""
+    return [get_anomaly_definition(each) for each in re.split("[:.]", name) if each in WORST_FIRST]
+
+
+def _is_loss(row: Row) -> bool:
+    return row.loss or row.severity is Severity.LOST
+
+
+def _may_be_loss(name: str) -> bool:
+    return any(_is_loss(row) or Cause.GONE in row.causes for row in _list_rows(name))
+
+
+def _narrow(anomaly: Anomaly) -> Anomaly:
+    """Keep a loss without faults from accepting one that a fault causes."""
+    exact = anomaly.data[ACCEPT_AS]
+    narrow = f"{exact}@{NO_FAULT}" if _may_be_loss(exact) else exact
+    return replace(anomaly, data={**anomaly.data, ACCEPT_AS: narrow})
 
 
 def _widen(anomaly: Anomaly) -> str:

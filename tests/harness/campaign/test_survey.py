@@ -80,8 +80,9 @@ def test_anomaly_that_a_complete_trial_avoids_is_reported_again_under_faults(tmp
     spec = Spec(system=str(file), workload="produce", backend="local")
     survey = Survey(spec, dict.fromkeys(("txn", "group", "eos"), "no"), Budget(1000), tmp_path, None)
     duplicate, loss = "duplicate:produce", "lost-write:produce"
-    finish(survey, duplicate, loss)
-    finish(survey, duplicate, is_partial=is_partial)
+    finish(survey, duplicate, loss, masked=["impossible-reply:time-index"])
+    finish(survey, duplicate, masked=["impossible-reply:time-index"], is_partial=is_partial)
+    assert survey.cells["produce", "none"].avoided == [loss] * (not is_partial)
     finish(survey, f"{duplicate}@kill", f"{loss}@kill")
     assert list(survey.found) == [duplicate, loss] + [f"{loss}@kill"] * (not is_partial)
     assert survey.adapt(spec).accept == ((duplicate, loss) if is_partial else (duplicate,))

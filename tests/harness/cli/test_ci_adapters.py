@@ -64,6 +64,22 @@ def test_search_needs_a_verdict_under_a_fault(status, deeper):
     assert exploration.is_conclusive == (status != "unknown")
 
 
+@pytest.mark.parametrize(
+    ("statuses", "untested"),
+    [
+        (("passed", "unknown", "passed"), []),
+        (("passed", "unknown", "not run"), ["txn under faults"]),
+        (("unknown", "passed", "passed"), ["txn without faults"]),
+    ],
+)
+def test_one_workload_does_not_pass_for_an_inconclusive_one(statuses, untested):
+    pairs = zip(("none", "kill", "pause"), statuses, strict=True)
+    cells = [Cell(workload="txn", fault=fault, status=status) for fault, status in pairs]
+    other = Cell(workload="produce", fault="kill", status="passed")
+    exploration = Exploration(strategy="enumerate", survey=[other, *cells])
+    assert (exploration.list_untested(), exploration.is_conclusive) == (untested, not untested)
+
+
 @pytest.mark.real
 def test_accepted_loss_at_a_power_failure_does_not_hide_one_at_a_kill(gate, tmp_path, monkeypatch):
     # Only the short runs end before the budget does.

@@ -4,14 +4,21 @@ from functools import partial
 from itertools import count
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from chaos_harness.harness.api.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.failures import Failure
+from chaos_harness.harness.api.failures import ACCEPT_AS, SIGNATURE, Failure
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.run.checking.signatures import generalize, list_signatures, sign_results
+from chaos_harness.harness.run.checking.signatures import (
+    covers,
+    list_search_signatures,
+    list_signatures,
+    sign_results,
+)
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 STALE = "nonlinearizable:register.stale-read"
@@ -47,6 +54,8 @@ def sign(labels, faults, accepted=()):
         (f"{STALE}@several", ["stale-read"], ["tear"], "invalid"),
         (f"{STALE}@any", ["stale-read"], ["pause"], "valid"),
         (f"{STALE}@any", ["stale-read"], [], "invalid"),
+        (f"{STALE}@none", ["stale-read"], [], "valid"),
+        (f"{STALE}@none", ["stale-read"], ["pause"], "invalid"),
         ("nonlinearizable:*@power", ["lost-write"], ["power"], "valid"),
         (f"{STALE}@kill", ["stale-read"], ["power"], "valid"),
         (f"{STALE}@power", ["stale-read"], ["kill"], "invalid"),
@@ -95,16 +104,50 @@ def test_list_omits_what_another_signature_covers():
     assert list_signatures(found) == ["nonlinearizable:register.lost-write@kill", STALE]
 
 
-def test_only_a_loss_keeps_its_faults_in_the_list_of_a_search():
+def test_a_loss_keeps_its_faults_in_the_list_of_a_search():
     found = [
         *sign(["stale-read", "lost-write"], ["power"]).anomalies,
         *sign(["stale-read"], ["pause"]).anomalies,
     ]
-    assert generalize([*list_signatures(found), "crash:Error@Log.read"], found) == [
+    crash = Anomaly(name="crash", summary="", ops=(), data={SIGNATURE: "crash:Error@Log.read"})
+    assert list_search_signatures([*found, crash]) == [
         "crash:Error@Log.read",
         "nonlinearizable:register.lost-write@power",
         f"{STALE}@any",
     ]
+
+
+def make_anomalies(signatures):
+    return [Anomaly(name=x.partition(":")[0], summary="", ops=(), data={ACCEPT_AS: x}) for x in signatures]
+
+
+@pytest.mark.parametrize(
+    ("found", "listed"),
+    [
+        ("duplicate:eos@pause", "duplicate:eos@any"),
+        ("duplicate:eos@pause duplicate:eos@power.torn-write", "duplicate:eos@any"),
+        (f"{STALE}@partition {STALE}@pause", None),
+        (f"{STALE}@power", None),
+        ("lost-topic:eos@kill lost-topic:eos@pause", None),
+        ("lost-write:txn lost-write:txn@kill", "lost-write:txn"),
+        ("lost-write:eos lost-write:eos@kill", "lost-write:eos@kill lost-write:eos@none"),
+        ("duplicate:eos duplicate:eos@kill", "duplicate:eos"),
+    ],
+)
+def test_list_of_a_search_hides_no_new_loss(found, listed):
+    avoided = ["lost-write:eos", "duplicate:eos"]
+    assert list_search_signatures(make_anomalies(found.split()), (), avoided) == (listed or found).split()
+
+
+NAMES = st.sampled_from([STALE, "lost-write:eos", "duplicate:eos"])
+FAULTS = st.sets(st.sampled_from(["kill", "power", "pause", "torn-write", "disk-full"]), max_size=3)
+SIGNATURES = st.lists(st.builds(lambda name, x: f"{name}@{'.'.join(sorted(x))}".rstrip("@"), NAMES, FAULTS))
+
+
+@given(SIGNATURES, SIGNATURES, st.sets(NAMES))
+def test_list_of_a_search_accepts_all_its_findings(reduced, unreduced, avoided):
+    listed = list_search_signatures(make_anomalies(reduced), make_anomalies(unreduced), avoided)
+    assert all(any(covers(each, found) for each in listed) for found in reduced + unreduced)
 
 
 def test_unreduced_finding_is_widened_unless_it_is_known():
