@@ -40,6 +40,8 @@ CHECKERS: Final = {
     FAILED_COMMAND: "compose",
 }
 """Maps each kind of failure, which is also the name of its anomaly, to the checker that reports it."""
+NEVER_HEALTHY = "never-healthy"
+"""The cause of a failed recovery in which all nodes were running."""
 FLAW = "flaw"
 """The prefix of the signatures that accept a known flaw of a release instead of a failure."""
 WRONG_DATA = "wrong-data"

@@ -86,7 +86,7 @@ def run_job(job: Job) -> Cell:
         command=result.repro or "",
         is_partial=result.has_ended_early,
         masked=list(result.masked or ()),
-        unrecovered=not findings and result.is_unrecovered,
+        unrecovered=not findings and result.may_hide_failure(job.spec.accept),
     )
 
 

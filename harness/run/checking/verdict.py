@@ -18,7 +18,15 @@ import msgspec
 from ...api import registry
 from ...api.checker import CheckContext, Checker
 from ...api.errors import UserError
-from ...api.failures import FAILED_RECOVERY, IMPOSSIBLE_REPLY, STALL, Failure, has_accepted_end, is_accepted
+from ...api.failures import (
+    FAILED_RECOVERY,
+    IMPOSSIBLE_REPLY,
+    NEVER_HEALTHY,
+    STALL,
+    Failure,
+    has_accepted_end,
+    is_accepted,
+)
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.formatting import format_value
 from ...api.hazards import UnshownHazard
@@ -172,7 +180,14 @@ class RunResult(msgspec.Struct, kw_only=True):
 
         A series of runs that includes such a run is never `valid`.
         """
-        return any(problem.code in (*UNRECOVERED, NODE_EXITED, HEAL_TIMEOUT) for problem in self.problems)
+        return self.may_hide_failure(accepted=())
+
+    def may_hide_failure(self, accepted: Sequence[str]) -> bool:
+        """Return `is_unrecovered`, unless a proof would only have shown a failure that is accepted."""
+        codes = {*UNRECOVERED, NODE_EXITED, HEAL_TIMEOUT}
+        if is_accepted(f"{FAILED_RECOVERY}:{NEVER_HEALTHY}", accepted):
+            codes -= {RECOVERY_TIMEOUT, STILL_FAILING}
+        return any(problem.code in codes for problem in self.problems)
 
     @property
     def has_ended_early(self) -> bool:

@@ -9,12 +9,11 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from ...api.exchanges import TRACER, Request
-from ...api.failures import FAILED_RECOVERY, STALL, Failure
+from ...api.failures import FAILED_RECOVERY, NEVER_HEALTHY, STALL, Failure
 from ...api.workload import Completion, Invocation
 from ...client_log import CURRENT_HOST
 
 T = TypeVar("T")
-NEVER_HEALTHY = "never-healthy"
 MAX_ATTEMPTS = 256
 MAX_EXCHANGES = 24
 """For each client."""

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from ...api.deadlines import await_with_timeout, cancel_and_await_tasks
-from ...api.failures import FAILED_RECOVERY, Failure
+from ...api.failures import FAILED_RECOVERY, NEVER_HEALTHY, Failure
 from ...api.generators import Generator
 from ...api.guarantee import ALLOWED, BLAMED, read_names
 from ...api.history.history import HistoryWriter
@@ -26,7 +26,7 @@ from ..execution.workers import OPEN, Worker
 from ..planning.plan import Plan
 from ..recording import EXITED, Recording
 from . import log_probe
-from .attempts import NEVER_HEALTHY, AttemptLog
+from .attempts import AttemptLog
 from .exit_causes import ExitCauses
 from .failing_keys import READ, WRITE, Probes
 from .fair_clock import SAMPLE_S, FairClock

@@ -20,6 +20,7 @@ from chaos_harness.harness.run.checking.signatures import (
     sign_results,
 )
 from chaos_harness.harness.run.checking.verdict import compute_verdict
+from chaos_harness.harness.run.recording import Problem
 
 STALE = "nonlinearizable:register.stale-read"
 
@@ -170,6 +171,20 @@ def test_listed_signatures_include_a_reply_that_the_anomaly_masks():
     assert not check(accepted=["impossible-reply:*"]).masked
     assert check(accepted=list_signatures(first.anomalies)).verdict == "invalid"
     assert check(accepted=[*list_signatures(first.anomalies), *first.masked]).verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("code", "accepted", "may_hide"),
+    [
+        ("recovery-timeout", "failed-recovery:never-healthy", False),
+        ("recovery-timeout", "failed-recovery:bad-file", True),
+        ("node-exited", "failed-recovery:never-healthy", True),
+    ],
+)
+def test_unproven_failure_blocks_a_search_unless_it_is_accepted(code, accepted, may_hide):
+    problems = [Problem("no recovery", of_cluster=True, code=code)]
+    result = compute_verdict(inject("power"), CheckContext(), [], scheduled=1, problems=problems)
+    assert (result.verdict, result.may_hide_failure([accepted])) == ("unknown", may_hide)
 
 
 def test_disk_damage_is_listed_only_for_anomalies_that_need_it():

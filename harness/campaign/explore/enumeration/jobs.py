@@ -143,7 +143,7 @@ def run_job(job: Job, *, reports_status: bool = True) -> JobResult:
         overhead_s=result.sim_seconds - (end_ns - start_ns) / 1e9,
         situations=[name for name, count in result.situations.items() if count],
         unknown=(result.reason or "; ".join(result.remarks), str(folder)) if is_unknown else None,
-        unrecovered=is_unknown and result.is_unrecovered,
+        unrecovered=is_unknown and result.may_hide_failure(job.spec.accept),
         accepted=has_accepted_end(store.read_failures(folder), job.spec.accept),
         disk_hits=disk_hits,
         injected=sorted({op.f for op in history.injected_faults if op.type == "ok"}),
