@@ -103,7 +103,7 @@ class _Sampler:
         return any(cause.damage and cause.damage <= damage for cause in self._ledger.known)
 
     async def _follow_up(self, first: Assessment) -> None:
-        if first.symptom and self._is_settled(first):
+        if first.symptom and self._is_settled(first, is_certain=not first.observation.timed_out):
             return
         # A driver that has opened other states may be at fault, and so may a busy machine.
         found = await self._check_again(first)
@@ -119,7 +119,7 @@ class _Sampler:
     async def _check_again(self, found: Assessment) -> Assessment:
         return await self._checker.check(found.candidate, restarts=found.script.restarts, is_fresh=True)
 
-    def _is_settled(self, found: Assessment) -> bool:
+    def _is_settled(self, found: Assessment, *, is_certain: bool = True) -> bool:
         """Return True if a violation needs no finding of its own, and take note of it."""
         position = found.candidate.model.position
         if found.observation.failure is not None:
@@ -127,11 +127,13 @@ class _Sampler:
                 self._ledger.remark(f"accepted: {found.symptom}")
                 return True
             if not self._recording.count_acknowledged(position):
-                self._ledger.remark(
+                remark = (
                     "a crash before the first acknowledged write can leave a store that fails "
                     f"({found.symptom})"
                 )
-                return True
+                if is_certain:
+                    self._ledger.remark(remark)
+                return remark in self._ledger.result.remarks
         damage = _list_damage(found)
         causes = [self._build_cause(found, each) for each in (damage, damage | self._list_errors(found))]
         # Until a hang is confirmed, the machine may only have been busy.

@@ -112,6 +112,22 @@ def test_failed_recovery_has_one_cause_and_can_be_accepted(search):
     assert (accepted.found, accepted.remarks) == ([], [f"accepted: {finding.signature}"])
 
 
+def test_slow_start_is_not_called_a_hang(search, monkeypatch):
+    observe = reopening.Reopener.observe
+    delayed = []
+
+    async def delay(self, populate, script, *, is_fresh=False):
+        if is_fresh or not script.needs_setup or delayed:
+            return await observe(self, populate, script, is_fresh=is_fresh)
+        delayed.append(script)
+        return reopening.Observation((), self._describe(reopening._Failed("hangs when it starts")), hang_s=2)
+
+    monkeypatch.setattr(reopening.Reopener, "observe", delay)
+    result = search("none")
+    assert delayed
+    assert (result.found, result.remarks) == ([], [])
+
+
 def test_write_after_a_bad_recovery_is_read_after_another_restart(search, monkeypatch):
     monkeypatch.setattr(sampling, "RESTART_SHARE", 1)
     [(_, _, folder)] = search("keeps-torn-tail").found
