@@ -101,9 +101,29 @@ def list_damage(model: DiskModel, loss: Loss) -> list[tuple[str, list[DroppableO
 def describe_loss(model: DiskModel, loss: Loss) -> list[str]:
     """Return a sentence for each file or name that the loss damages. Call it before the loss is applied."""
     sentences = [_describe_damage(model, loss, fate, steps) for fate, steps in list_damage(model, loss)]
+    sentences += [
+        f"the later appends to `{path}` were lost too, because they had not been fsynced, "
+        "and ext4 commits changes of size in order"
+        for path in _list_cut_files(model, loss)
+    ]
     if len(sentences) > MAX_SENTENCES:
         sentences[MAX_SENTENCES:] = [f"{len(sentences) - MAX_SENTENCES} more unsynced changes were lost"]
     return sentences
+
+
+def _list_cut_files(model: DiskModel, loss: Loss) -> list[str]:
+    """Return the files that cannot grow after a lost change of name or size (rule 6 of the model)."""
+    dropped = set(model.close_loss(loss).dropped)
+    changes = [step for at, step in model.pending.items() if at in dropped and not step.is_write]
+    if model.rules != "ext4" or not changes:
+        return []
+    absent = {step.operation.inode for step in changes if isinstance(step.operation, ops.Create)}
+    appends = (
+        step.operation
+        for at, step in model.pending.items()
+        if at > changes[0].position and step.is_allocating and at not in dropped
+    )
+    return sorted({model.paths.get(each.inode, each.path) for each in appends if each.inode not in absent})
 
 
 def _describe_damage(model: DiskModel, loss: Loss, fate: str, steps: Sequence[DroppableOperation]) -> str:

@@ -161,6 +161,15 @@ def test_loss_is_described_in_terms_of_files():
     ]
 
 
+@pytest.mark.parametrize(("rules", "offset"), [("ext4", 1), ("ext4", 0), ("posix", 1)])
+def test_description_names_a_file_whose_append_is_lost_with_another_change(rules, offset):
+    log = durable(rules, index=b"12", wal=b"1").resize("index", 0).write("wal", offset, b"2")
+    loss = Loss((log.model.position - 2,))
+    is_lost = b"2" not in read_tree(log.model.crash(loss))["wal"]
+    assert is_lost == ((rules, offset) == ("ext4", 1))
+    assert any("`wal`" in each for each in describe_loss(log.model, loss)) == is_lost
+
+
 @pytest.mark.parametrize(
     ("path", "kind"),
     [
