@@ -44,7 +44,7 @@ REFUSAL_MS = 12_000
 """How long a service refuses connections. The usual retries of its client end earlier."""
 MARGIN_MS = 2_000
 RUNS_PER_TRIAL = 2
-"""How many runs of the table go between two trials of one workload."""
+"""How many runs of the table go between two trials that narrow down the options."""
 
 
 class Job(msgspec.Struct, frozen=True):
@@ -223,7 +223,8 @@ class Survey:
         if step.trial is not None:
             job = self._turn_off(self._calm[cell.workload], step.trial.union(cell.without))
             # The first trial shows a way past the bug. The others only narrow it down, so they can wait.
-            position = RUNS_PER_TRIAL if trials else 0
+            queued = [at + 1 for at, each in enumerate(self._waiting) if each.cell.is_trial]
+            position = max(queued, default=0) + RUNS_PER_TRIAL if trials else 0
             self._waiting.insert(position, replace(job, cell=replace(job.cell, is_trial=True)))
 
     @property

@@ -64,6 +64,26 @@ def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
     assert resumed.adapt(spec).settings == {"record.fields": True, "fetch.varied.limits": False}
 
 
+@pytest.mark.long
+def test_trials_of_several_workloads_leave_most_runs_to_the_table(tmp_path):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"')
+    spec = Spec(system=str(file), workload="produce", backend="local")
+    survey = Survey(spec, {}, Budget(1000), tmp_path, None)
+    causes = {
+        "produce": "new.topic.interval.ms",
+        "txn": "txn.crash.probability",
+        "eos": "eos.stall.probability",
+    }
+    cells = []
+    while survey.runs < len(survey.cells):
+        cells.append(cell := survey.propose(may_run=True).job.cell)
+        fails = cell.workload in causes and causes[cell.workload] not in cell.without
+        survey.apply(replace(cell, status="accepted" if fails else "passed", accepted=["bug"] * fails))
+        narrowing = sum(each.is_trial for each in cells) - len(causes)
+        assert 2 * narrowing <= survey.runs
+
+
 def finish(survey, *signatures, **fields):
     """Complete the next run with these findings."""
     anomalies = {each: Anomaly(name=each.partition(":")[0], summary="", ops=()) for each in signatures}
