@@ -34,7 +34,7 @@ from ..campaign.explore.pairs import Scope
 from ..campaign.explore.search import Exploration
 from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
-from ..run.checking.signatures import has_signatures, list_search_signatures, list_signatures
+from ..run.checking.signatures import NO_FAULT, has_signatures, list_search_signatures, list_signatures
 from ..run.checking.situations import select_situations_of_workload
 from ..run.checking.verdict import RunResult
 from ..run.planning.config_parsing import parse_duration_ms
@@ -302,8 +302,10 @@ def _list_details(exploration: Exploration, number: int) -> Details:
     if exploration.strategy == "branch" and folder and not _load_reduced_run(Path(folder)):
         lines += [("steps", "not reduced completely, so some faults may be unnecessary")]
     if cell := next((each for each in exploration.survey if each.folder == folder), None):
-        signatures = [name for name, each in cell.findings.items() if each == finding]
-        lines = [("signature", signatures[0]), ("repeat", cell.command)]
+        signature = next(name for name, each in cell.findings.items() if each == finding)
+        if (narrow := f"{signature}@{NO_FAULT}") in exploration.accept:
+            signature = narrow
+        lines = [("signature", signature), ("repeat", cell.command)]
     elif exploration.patterns and command != "replay":
         pattern = exploration.origins.get(folder or "")
         origin = f"the known pattern {pattern.describe()}" if pattern else "not traced to a known pattern"
