@@ -46,6 +46,8 @@ FLAW = "flaw"
 """The prefix of the signatures that accept a known flaw of a release instead of a failure."""
 WRONG_DATA = "wrong-data"
 """The prefix of the signatures that accept any anomaly of a history after some damage to a disk."""
+PROVOKED_BY = "provoked-by"
+"""The prefix of the signatures that make a search omit an option of the workload, because of a known bug."""
 SIGNATURE = "signature"
 """The key in `Anomaly.data` for the signature of a failure."""
 ACCEPT_AS = "accept_as"
@@ -165,7 +167,7 @@ def validate_signatures(accepted: Iterable[str]) -> None:
     """Raise `UserError` for a value of `--accept` that no signature can match."""
     for text in accepted:
         kind, _, cause = text.partition(":")
-        is_known = kind in (*CHECKERS, FLAW, WRONG_DATA) or kind in WORST_FIRST
+        is_known = kind in (*CHECKERS, FLAW, WRONG_DATA, PROVOKED_BY) or kind in WORST_FIRST
         if not is_known or len(text) > MAX_SIGNATURE_LENGTH or not re.fullmatch(r"[\w.@*-]+", cause):
             raise UserError(
                 f"--accept {text[:MAX_SIGNATURE_LENGTH]!r}: expected a signature as a run's summary prints "

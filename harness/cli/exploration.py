@@ -22,6 +22,7 @@ from ...reports.terminal import format_anomaly, format_blame
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
+from ..api.failures import PROVOKED_BY
 from ..api.formatting import format_count, shorten_path
 from ..api.results import Anomaly, Blame, Verdict
 from ..api.spec import Spec
@@ -143,6 +144,7 @@ def write_reports(
     states = exploration.crash_states.found if exploration.crash_states and has_signatures(spec) else []
     avoided = {signature for cell in exploration.survey for signature in cell.avoided}
     listed = list_search_signatures(anomalies, unreduced, avoided)
+    listed += [f"{PROVOKED_BY}:{name}" for name in exploration.list_provoking_options()]
     exploration.accept = sorted({*listed, *masked}.union(*(each.signatures for each in states)))
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))

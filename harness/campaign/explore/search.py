@@ -71,6 +71,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """Names the options that provoke the failure, with the evidence."""
     avoided: list[str] = []
     """The signatures that disappear without those options."""
+    options: list[str] = []
+    """Those options, once the trials have narrowed them down."""
     masked: list[str] = []
     """The signatures of the wrong replies that the findings may explain."""
 
@@ -170,6 +172,11 @@ class Exploration(msgspec.Struct, kw_only=True):
     def finish(self, budget: Budget, situations: Iterable[str]) -> None:
         self.seconds = round(budget.elapsed_seconds, 2)
         self.never = [name for name in situations if name not in self.reached]
+
+    def list_provoking_options(self) -> set[str]:
+        """Return the options of the workloads that provoke findings without faults."""
+        found = {signature for cell in self.survey for signature in cell.findings}
+        return {name for cell in self.survey if found.intersection(cell.avoided) for name in cell.options}
 
     def list_untested(self) -> list[str]:
         """Return the workloads whose short runs with faults, or without, were all inconclusive."""

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.errors import UserError
+from ...api.failures import PROVOKED_BY
 from ...api.log_settings import FINAL_CONTRACT
 from ...api.results import Blame, Verdict
 from ...api.schedule import Fault, Schedule
@@ -114,6 +115,9 @@ class Survey:
         """The workloads whose run without faults, or its first trial, has not finished."""
         self._triggers: dict[str, Step] = {}
         """The options that provoke a failure without faults, by workload."""
+        parts = (each.partition(":") for each in spec.accept)
+        self._omitted = Options(option for kind, _, option in parts if kind == PROVOKED_BY)
+        """The options that are known to provoke one. Its symptoms would differ from search to search."""
         system = registry.load("systems", spec.system)
         rows = []
         for name in MAIN_WORKLOADS:
@@ -217,7 +221,12 @@ class Survey:
         self._triggers[cell.workload] = step
         settings = self._get_settings(cell.workload, step.options)
         trigger = describe_trigger(step, trials, settings) if settings else ""
-        self.cells[cell.workload, CALM] = replace(cell, trigger=trigger, avoided=sorted(step.cured))
+        self.cells[cell.workload, CALM] = replace(
+            cell,
+            trigger=trigger,
+            avoided=sorted(step.cured),
+            options=sorted(step.options) if step.trial is None else [],
+        )
         if trials or step.trial is None:
             self._unsettled.discard(cell.workload)
         if step.trial is not None:
@@ -229,7 +238,7 @@ class Survey:
 
     @property
     def _avoided(self) -> Options:
-        return Options().union(*(each.options for each in self._triggers.values()))
+        return self._omitted.union(*(each.options for each in self._triggers.values()))
 
     @property
     def _cured(self) -> set[str]:

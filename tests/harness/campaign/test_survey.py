@@ -8,9 +8,11 @@ from msgspec.structs import replace
 from chaos_harness.harness.api.results import Anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget, Engine
+from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.explore.survey import Survey
 from chaos_harness.harness.campaign.explore.triggers import choose_step
 from chaos_harness.harness.campaign.runs import group_anomalies_by_name
+from chaos_harness.harness.cli.exploration import write_reports
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.reports.survey import build_table, list_notes
 
@@ -106,6 +108,31 @@ def test_anomaly_that_a_complete_trial_avoids_is_reported_again_under_faults(tmp
     finish(survey, f"{duplicate}@kill", f"{loss}@kill")
     assert list(survey.found) == [duplicate, loss] + [f"{loss}@kill"] * (not is_partial)
     assert survey.adapt(spec).accept == ((duplicate, loss) if is_partial else (duplicate,))
+
+
+@pytest.mark.long
+def test_printed_list_keeps_a_known_bug_out_of_the_next_search(tmp_path):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"')
+
+    def search(symptom, **fields):
+        spec = Spec(system=str(file), workload="produce", backend="local", **fields)
+        survey = Survey(spec, dict.fromkeys(("txn", "group", "eos"), "no"), Budget(1000), tmp_path, None)
+        [finding] = group_anomalies_by_name([Anomaly(name=symptom, summary="", ops=())])
+        while task := survey.propose(may_run=True):
+            fails = resolve_plan(task.job.spec).spec.config["fetch.varied.limits"]
+            findings = {f"{symptom}:produce": finding} if fails else {}
+            survey.apply(replace(task.job.cell, status="failed" if fails else "passed", findings=findings))
+        survey.add_to(exploration := Exploration(strategy="enumerate"))
+        write_reports(exploration, spec, None)
+        return exploration
+
+    accept = tuple(search("consumer-stuck").accept)
+    assert accept == ("provoked-by:fetch.varied.limits",)
+    gate = search("poll-skip", accept=accept)
+    assert (gate.found, gate.accept, gate.is_conclusive) == ([], [], True)
+    assert next(list_notes(gate.survey)).endswith("ran with --set fetch.varied.limits=false")
+    assert search("poll-skip", accept=accept, settings={"fetch.varied.limits": True}).found
 
 
 OPTIONS = "abcdefgh"
