@@ -124,11 +124,7 @@ def _measure_omissions(ledgers: Sequence[Ledger], requests: Sequence[tuple[int, 
         commit = ledger.find_covering_commit(waiting[0].input)
         if commit is None or ledger.list_entries(offset, commit.offset)[-1].sent_ns > time:
             return True
-        # A crash may have come between the commits of two partitions, so only an orderly handover counts.
-        return any(
-            time < at < commit.time and run.is_orderly(request.instance, time, at)
-            for at, _ in ledger.handovers
-        ) and ledger.partition in run.get_assignment(request.instance, ledger.group, time)
+        return _is_handed_over(ledger, request.instance, time, commit.time)
 
     # An instance with one partition has none to leave out.
     relevant = [
@@ -143,6 +139,21 @@ def _measure_omissions(ledgers: Sequence[Ledger], requests: Sequence[tuple[int, 
             f"{omitting} of {len(requests)} commits left out a partition that had finished records, "
             "which then stayed uncommitted until its next input or owner",
         )
+
+
+def _is_handed_over(ledger: Ledger, instance: str, time: int, until: int) -> bool:
+    """Return True if an instance had finished all its records of the partition, and then gave it up."""
+    run = ledger.run
+    if ledger.partition not in run.get_assignment(instance, ledger.group, time):
+        return False
+    # A crash may have come between the commits of two partitions, so only an orderly handover counts.
+    if not any(time < at < until and run.is_orderly(instance, time, at) for at, _ in ledger.handovers):
+        return False
+    end = max(
+        (each.end for each in ledger.fetches if each.instance == instance and each.time <= time), default=0
+    )
+    held = ledger.list_entries(ledger.get_committed_offset(time) or 0, end)
+    return all(each.done_ns is not None and each.done_ns <= time for each in held)
 
 
 def _measure_transactions(ledgers: Sequence[Ledger], requests: Sequence[tuple[int, Committed]]) -> Facts:

@@ -246,14 +246,19 @@ def test_a_partition_returns_to_an_instance_that_fetched_it_while_evicted() -> N
     assert list_names(result) == ["stale-position"]
 
 
-@pytest.mark.parametrize(("fault", "is_named"), [("stop", True), ("kill", False)])
-def test_an_omitted_partition_counts_at_an_orderly_handover(fault: str, is_named: bool) -> None:
-    first = "0 B starts, 0.5 A owns 1, 1.1 A gets 0-1, 1.2 A writes 0"
-    others = ", ".join(f"{n + 1}.1 A writes {n}, {n + 1}.2 A commits {n}@1" for n in (1, 2, 3))
+@pytest.mark.parametrize(
+    ("fault", "held", "is_named"), [("stop", 1, True), ("kill", 1, False), ("stop", 2, False)]
+)
+def test_an_omitted_partition_counts_at_an_orderly_handover(fault: str, held: int, is_named: bool) -> None:
+    first = f"0 B starts, 0.5 A owns 1, 2.1 A gets 0-{held}, 2.2 A writes 0"
+    others = ", ".join(f"{n + 2}.1 A writes {n}, {n + 2}.2 A commits {n}@1" for n in (1, 2, 3))
     # These commits cannot omit anything, so they must not outweigh those that did.
-    alone = ", ".join(f"{13 + n} B commits 1" for n in range(80))
-    seen = traced_events(f"{first}, {others}, 11 B owns 1, 12 B gets 0-1, 12.1 B writes 4, {alone}")
+    alone = ", ".join(f"{13 + n} B commits 2" for n in range(80))
+    second = "11 B owns 1, 12 B gets 0-2, 12.1 B writes 4, 12.2 B writes 5"
+    seen = traced_events(f"{first}, {others}, {second}, {alone}")
     next(each for each in seen if each.kind == "client-owns").fields["partitions"].append("orders/1")
-    result = run("1 2@1 3@1 4@1", "1 2 3 4 1", hit=10, fault_kind=fault, events=seen, promise="at-least-once")
+    result = run(
+        "1 2 3@1 4@1 5@1", "1 3 4 5 1 2", hit=10, fault_kind=fault, events=seen, promise="at-least-once"
+    )
     named = {row.name for each in result.remarks or () for row in each.candidates}
     assert ("omits-partitions" in named) == is_named
