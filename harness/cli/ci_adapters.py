@@ -64,6 +64,8 @@ def search_adapter(test: AdapterSearch, engine: Engine, series: SeriesOptions) -
         notes.append(f"the search ended before {left} of its short runs")
     if unfit := [each.workload for each in exploration.survey if each.status == "not run" and each.reason]:
         notes.append(f"cannot run: {', '.join(unfit)}")
+    if off := {name for each in exploration.survey if not each.is_trial for name in each.without}:
+        notes.append(f"turned off in some or all runs: {', '.join(sorted(off))}")
     if exploration.page:
         notes.append(f"report: {shorten_path(exploration.page)}")
     has_passed = exploration.is_conclusive and not exploration.interrupted

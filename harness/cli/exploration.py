@@ -33,9 +33,16 @@ from ..campaign.explore.branching.start import find_reason_against_branching, ru
 from ..campaign.explore.causes import MAX_CAUSES
 from ..campaign.explore.pairs import Scope
 from ..campaign.explore.search import Exploration
+from ..campaign.explore.triggers import list_confirmed
 from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
-from ..run.checking.signatures import NO_FAULT, has_signatures, list_search_signatures, list_signatures
+from ..run.checking.signatures import (
+    NO_FAULT,
+    has_signatures,
+    list_search_signatures,
+    list_signatures,
+    narrow_signature,
+)
 from ..run.checking.situations import select_situations_of_workload
 from ..run.checking.verdict import RunResult
 from ..run.planning.config_parsing import parse_duration_ms
@@ -143,8 +150,11 @@ def write_reports(
             masked += outcome.result.masked or ()
     states = exploration.crash_states.found if exploration.crash_states and has_signatures(spec) else []
     avoided = {signature for cell in exploration.survey for signature in cell.avoided}
-    listed = list_search_signatures(anomalies, unreduced, avoided)
-    listed += [f"{PROVOKED_BY}:{name}" for name in exploration.list_provoking_options()]
+    listed = set(list_search_signatures(anomalies, unreduced, avoided))
+    for option, signatures in list_confirmed(exploration.survey):
+        # The next search goes without the option, so a loss in it would be a new one.
+        listed -= {f"{each}@{NO_FAULT}" for each in signatures}
+        listed.add(f"{PROVOKED_BY}:{option}")
     exploration.accept = sorted({*listed, *masked}.union(*(each.signatures for each in states)))
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
@@ -305,8 +315,8 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         lines += [("steps", "not reduced completely, so some faults may be unnecessary")]
     if cell := next((each for each in exploration.survey if each.folder == folder), None):
         signature = next(name for name, each in cell.findings.items() if each == finding)
-        if (narrow := f"{signature}@{NO_FAULT}") in exploration.accept:
-            signature = narrow
+        if not finding.signature and any(signature in each.avoided for each in exploration.survey):
+            signature = narrow_signature(signature)
         lines = [("signature", signature), ("repeat", cell.command)]
     elif exploration.patterns and command != "replay":
         pattern = exploration.origins.get(folder or "")

@@ -173,11 +173,6 @@ class Exploration(msgspec.Struct, kw_only=True):
         self.seconds = round(budget.elapsed_seconds, 2)
         self.never = [name for name in situations if name not in self.reached]
 
-    def list_provoking_options(self) -> set[str]:
-        """Return the options of the workloads that provoke findings without faults."""
-        found = {signature for cell in self.survey for signature in cell.findings}
-        return {name for cell in self.survey if found.intersection(cell.avoided) for name in cell.options}
-
     def list_untested(self) -> list[str]:
         """Return the workloads whose short runs with faults, or without, were all inconclusive."""
         statuses: dict[str, set[str]] = {}

@@ -20,7 +20,7 @@ from ...api.settings import ANY, Value
 from ...api.spec import Spec
 from ...run.checking.signatures import covers, get_signature
 from ...run.execution.execute import execute_spec
-from ...run.planning.plan import Plan, resolve_plan
+from ...run.planning.plan import Plan, list_declared_settings, resolve_plan
 from ...run.stored import store
 from ..engine import Budget
 from ..executors import LOCAL
@@ -115,8 +115,7 @@ class Survey:
         """The workloads whose run without faults, or its first trial, has not finished."""
         self._triggers: dict[str, Step] = {}
         """The options that provoke a failure without faults, by workload."""
-        parts = (each.partition(":") for each in spec.accept)
-        self._omitted = Options(option for kind, _, option in parts if kind == PROVOKED_BY)
+        self._omitted = _list_omitted_options(spec)
         """The options that are known to provoke one. Its symptoms would differ from search to search."""
         system = registry.load("systems", spec.system)
         rows = []
@@ -193,7 +192,13 @@ class Survey:
         if record.is_trial:
             self._trials.append(record)
         else:
+            is_first = place in self.cells and self.cells[place].status == "not run"
             self.cells[place] = record
+            # No other run can stand in for the one without faults, so it gets a second attempt.
+            is_retried = record.fault == CALM and record.status == "unknown" and not record.unrecovered
+            if is_first and is_retried and record.workload in self._calm:
+                self._waiting.insert(0, self._calm[record.workload])
+                return
         if record.fault == CALM and record.workload in self._calm:
             self._look_for_trigger(self.cells[place])
         for signature, finding in record.findings.items():
@@ -274,6 +279,21 @@ class Survey:
             exploration.unknown += 1
             if cell.unrecovered:
                 exploration.unrecovered = exploration.unrecovered or (cell.reason, cell.folder)
+
+
+def _list_omitted_options(spec: Spec) -> Options:
+    """Return the options that the accepted signatures name. Raises `UserError` for an unknown one."""
+    parts = (each.partition(":") for each in spec.accept)
+    named = Options(option for kind, _, option in parts if kind == PROVOKED_BY)
+    system = registry.load("systems", spec.system)
+    workloads = (registry.load("workloads", name) for name in MAIN_WORKLOADS)
+    settings = (setting for each in workloads for setting in list_declared_settings(system, each))
+    if unknown := named - {each.name for each in settings if each.off is not None}:
+        raise UserError(
+            f"--accept {PROVOKED_BY}:{min(unknown)}: no workload has this option: "
+            "copy the signature from the summary of a search"
+        )
+    return named
 
 
 def _is_conclusive(trial: Cell, failure: Cell) -> bool:

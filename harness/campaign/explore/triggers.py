@@ -5,13 +5,15 @@ The next step follows from the finished runs alone, so a resumed search repeats 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from ...api.formatting import format_count
 from ...api.settings import Value, format_setting_value
 from ...run.planning.plan import Plan, list_declared_settings
+from .search import Cell
 
+MIN_CONFIRMATIONS = 3
 Options = frozenset[str]
 Trials = Mapping[Options, frozenset[str] | None]
 """Maps the options that a run has turned off to its signatures, or to None if it was inconclusive."""
@@ -69,6 +71,25 @@ def choose_step(options: Sequence[str], failure: frozenset[str], trials: Trials)
     if not later:
         return Step() if frozenset() in trials else Step(frozenset(), fewest, cured)
     return Step(None, needed, cured)
+
+
+def list_confirmed(cells: Sequence[Cell]) -> Iterator[tuple[str, list[str]]]:
+    """Yield each option that alone provokes a finding, with the signatures that disappear without it.
+
+    Chance can lead the trials to an option, or to a second one. The workload's runs with faults had no part
+    in that choice, so most of them must lack the anomaly too.
+    """
+    found = {signature for cell in cells for signature in cell.findings}
+    for cell in (each for each in cells if len(each.options) == 1 and found.intersection(each.avoided)):
+        [option] = cell.options
+        recurred = [
+            any(signature.partition("@")[0] in cell.avoided for signature in each.signatures)
+            for each in cells
+            if each.workload == cell.workload and option in each.without
+            if not each.is_trial and each.status != "unknown"
+        ]
+        if recurred.count(False) >= MIN_CONFIRMATIONS * max(1, sum(recurred)):
+            yield option, cell.avoided
 
 
 def format_flags(settings: Mapping[str, Value]) -> str:

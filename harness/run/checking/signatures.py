@@ -144,11 +144,13 @@ def _may_be_loss(name: str) -> bool:
     return any(_is_loss(row) or Cause.GONE in row.causes for row in _list_rows(name))
 
 
+def narrow_signature(signature: str) -> str:
+    """Keep the signature of a possible loss without faults from accepting one that a fault causes."""
+    return f"{signature}@{NO_FAULT}" if _may_be_loss(signature) else signature
+
+
 def _narrow(anomaly: Anomaly) -> Anomaly:
-    """Keep a loss without faults from accepting one that a fault causes."""
-    exact = anomaly.data[ACCEPT_AS]
-    narrow = f"{exact}@{NO_FAULT}" if _may_be_loss(exact) else exact
-    return replace(anomaly, data={**anomaly.data, ACCEPT_AS: narrow})
+    return replace(anomaly, data={**anomaly.data, ACCEPT_AS: narrow_signature(anomaly.data[ACCEPT_AS])})
 
 
 def _widen(anomaly: Anomaly) -> str:

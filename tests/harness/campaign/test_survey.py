@@ -5,12 +5,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget, Engine
-from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.explore.search import Cell, Exploration
 from chaos_harness.harness.campaign.explore.survey import Survey
-from chaos_harness.harness.campaign.explore.triggers import choose_step
+from chaos_harness.harness.campaign.explore.triggers import choose_step, list_confirmed
 from chaos_harness.harness.campaign.runs import group_anomalies_by_name
 from chaos_harness.harness.cli.exploration import write_reports
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -133,6 +134,36 @@ def test_printed_list_keeps_a_known_bug_out_of_the_next_search(tmp_path):
     assert (gate.found, gate.accept, gate.is_conclusive) == ([], [], True)
     assert next(list_notes(gate.survey)).endswith("ran with --set fetch.varied.limits=false")
     assert search("poll-skip", accept=accept, settings={"fetch.varied.limits": True}).found
+    with pytest.raises(UserError, match="no workload has this option"):
+        search("poll-skip", accept=("provoked-by:fetch.*",))
+
+
+@pytest.mark.parametrize(
+    ("options", "statuses", "is_confirmed"),
+    [
+        ("a", "passed passed passed failed", True),
+        ("a", "passed passed passed failed failed", False),
+        ("a", "passed passed unknown", False),
+        ("ab", "passed passed passed", False),
+    ],
+)
+def test_runs_with_faults_must_confirm_an_option(options, statuses, is_confirmed):
+    calm = Cell(workload="txn", fault="none", findings={"bug": None}, avoided=["bug"], options=list(options))
+    run = Cell(workload="txn", fault="kill", without=dict.fromkeys(options, 0))
+    runs = [replace(run, status=x, accepted=["bug@kill"] * (x == "failed")) for x in statuses.split()]
+    assert list(list_confirmed([calm, *runs])) == [("a", ["bug"])] * is_confirmed
+
+
+@pytest.mark.long
+def test_inconclusive_run_without_faults_is_repeated_once(tmp_path):
+    file = tmp_path / "broker.toml"
+    file.write_text('protocol = "kafka"\nstart = "true {port}"')
+    spec = Spec(system=str(file), workload="produce", backend="local")
+    survey = Survey(spec, dict.fromkeys(("txn", "group", "eos"), "no"), Budget(1000), tmp_path, None)
+    for fault in ("none", "none", "kill"):
+        cell = survey.propose(may_run=True).job.cell
+        assert cell.fault == fault
+        survey.apply(replace(cell, status="unknown"))
 
 
 OPTIONS = "abcdefgh"
