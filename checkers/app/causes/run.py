@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
 from itertools import pairwise
 
@@ -60,7 +60,7 @@ class Run:
             if process and partition in each.partitions and self.get_process(instance, time) == process
         ]
 
-    def get_assignment(self, instance: str, group: str, time: int) -> Sequence[str]:
+    def get_assignment(self, instance: str, group: str, time: int) -> Collection[str]:
         """Return the partitions that a group had last given to an instance."""
         own = reversed(self.assignments.get(instance, ()))
         return next((each.partitions for at, each in own if at <= time and each.group == group), ())
