@@ -215,17 +215,21 @@ class Survey:
         options = {
             name: off for name, off in self._options[cell.workload].items() if name not in cell.without
         }
-        trials = {
-            Options(each.without.keys() - cell.without): each.signatures
-            if _is_conclusive(each, cell)
-            else None
+        runs = [
+            (
+                Options(each.without.keys() - cell.without),
+                each.signatures if _is_conclusive(each, cell) else None,
+            )
             for each in self._trials
             if each.workload == cell.workload
-        }
+        ]
+        trials = dict(runs)
         step = choose_step(list(options), cell.signatures, trials)
+        if step.options and step.trial is None and sum(off >= step.options for off, _ in runs) == 1:
+            step = step._replace(trial=step.options)  # One run can pass by chance.
         self._triggers[cell.workload] = step
         settings = self._get_settings(cell.workload, step.options)
-        trigger = describe_trigger(step, trials, settings) if settings else ""
+        trigger = describe_trigger(step, runs, settings) if settings else ""
         self.cells[cell.workload, CALM] = replace(
             cell,
             trigger=trigger,

@@ -96,11 +96,13 @@ def format_flags(settings: Mapping[str, Value]) -> str:
     return " ".join(f"--set {name}={format_setting_value(value)}" for name, value in settings.items())
 
 
-def describe_trigger(step: Step, trials: Trials, settings: Mapping[str, Value]) -> str:
+def describe_trigger(
+    step: Step, runs: Sequence[tuple[Options, frozenset[str] | None]], settings: Mapping[str, Value]
+) -> str:
     """Describe how often the failure occurred with and without the settings that turn off the options."""
-    hits = {off: bool(found & step.cured) for off, found in trials.items() if found is not None}
-    treated = [hit for off, hit in hits.items() if off >= step.options]
-    others = [True, *(hit for off, hit in hits.items() if not off >= step.options)]
+    hits = [(off, bool(found & step.cured)) for off, found in runs if found is not None]
+    treated = [hit for off, hit in hits if off >= step.options]
+    others = [True, *(hit for off, hit in hits if not off >= step.options)]
     names = " or ".join(sorted({signature.partition(":")[0] for signature in step.cured}))
     return (
         f"{names} occurred in {sum(others)} of {format_count(len(others), 'run')} without faults, but in "

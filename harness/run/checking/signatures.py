@@ -34,6 +34,11 @@ NO_FAULT = "none"
 TORN_WRITE = "torn-write"
 DISK_DAMAGE = {TORN_WRITE: TORN_WRITE, "disk-error": "disk-error", "disk-full": "disk-error"}
 """The name in a `WRONG_DATA` signature for each kind of fault that has one."""
+STALE_READ = re.compile(
+    r"(?:ryw-violation|nonmonotonic-read|nonmonotonic-write|writes-follow-reads):([\w-]+)"
+    r"|nonlinearizable:([\w-]+)\.new-old-inversion"
+)
+"""The special cases of a read that returns a replaced value. They differ only in who knew the new one."""
 
 
 def has_signatures(spec: Spec) -> bool:
@@ -65,7 +70,10 @@ def covers(pattern: str, signature: str) -> bool:
     needed.discard(ANY_FAULT if faults - {NO_FAULT} else NO_FAULT)
     if sum(each != TORN_WRITE and not _only_arms(each) for each in faults) > 1:
         needed.discard(SEVERAL)
-    return fnmatchcase(found, wanted) and includes_kinds(faults | damage, needed)
+    names = [found]
+    if match := STALE_READ.fullmatch(found):
+        names.append(f"nonlinearizable:{match[1] or match[2]}.stale-read")
+    return any(fnmatchcase(each, wanted) for each in names) and includes_kinds(faults | damage, needed)
 
 
 def _only_arms(kind: str) -> bool:
@@ -159,10 +167,11 @@ def _widen(anomaly: Anomaly) -> str:
     return wide if exact == get_signature(anomaly) and covers(wide, exact) else get_signature(anomaly)
 
 
-def _rank(signatures: tuple[str, str]) -> tuple[bool, bool, int, str]:
+def _rank(signatures: tuple[str, str]) -> tuple[bool, bool, bool, int, str]:
     signature, _ = signatures
     return (
         signature.startswith(f"{WRONG_DATA}:"),
+        STALE_READ.match(signature) is not None,
         signature.endswith(f"@{SEVERAL}"),
         len(signature),
         signature,

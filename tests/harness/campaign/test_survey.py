@@ -166,6 +166,23 @@ def test_inconclusive_run_without_faults_is_repeated_once(tmp_path):
         survey.apply(replace(cell, status="unknown"))
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("recurs", [False, True])
+def test_one_passing_trial_does_not_blame_an_option(tmp_path, recurs):
+    file = tmp_path / "store.toml"
+    file.write_text('protocol = "redis"\nstart = "true {port}"')
+    survey = Survey(
+        Spec(system=str(file), workload="register", backend="local"), {}, Budget(1000), tmp_path, None
+    )
+    failures = [True, False, True, recurs]
+    while task := survey.propose(may_run=True):
+        cell = task.job.cell
+        fails = (cell.workload, cell.fault) == ("register", "none") and failures.pop(0)
+        survey.apply(replace(cell, status="accepted" if fails else "passed", accepted=["bug"] * fails))
+    trigger = survey.cells["register", "none"].trigger
+    assert trigger == "" if recurs else trigger.endswith("0 of 2 with --set register.cas.share=0")
+
+
 OPTIONS = "abcdefgh"
 FAILURE = frozenset({"bug"})
 

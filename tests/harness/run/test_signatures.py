@@ -55,6 +55,8 @@ def sign(labels, faults, accepted=()):
         (f"{STALE}@several", ["stale-read"], ["tear"], "invalid"),
         (f"{STALE}@any", ["stale-read"], ["pause"], "valid"),
         (f"{STALE}@any", ["stale-read"], [], "invalid"),
+        (STALE, ["new/old inversion"], ["pause"], "valid"),
+        ("nonlinearizable:register.new-old-inversion", ["stale-read"], [], "invalid"),
         (f"{STALE}@none", ["stale-read"], [], "valid"),
         (f"{STALE}@none", ["stale-read"], ["pause"], "invalid"),
         ("nonlinearizable:*@power", ["lost-write"], ["power"], "valid"),
@@ -129,6 +131,9 @@ def make_anomalies(signatures):
         ("duplicate:eos@pause duplicate:eos@power.torn-write", "duplicate:eos@any"),
         (f"{STALE}@partition {STALE}@pause", None),
         (f"{STALE}@power", None),
+        (f"ryw-violation:register@pause {STALE}", STALE),
+        (f"{STALE}@pause ryw-violation:register@power", None),
+        (f"{STALE} ryw-violation:session", None),
         ("lost-topic:eos@kill lost-topic:eos@pause", None),
         ("lost-write:txn lost-write:txn@kill", "lost-write:txn"),
         ("lost-write:eos lost-write:eos@kill", "lost-write:eos@kill lost-write:eos@none"),
@@ -140,7 +145,7 @@ def test_list_of_a_search_hides_no_new_loss(found, listed):
     assert list_search_signatures(make_anomalies(found.split()), (), avoided) == (listed or found).split()
 
 
-NAMES = st.sampled_from([STALE, "lost-write:eos", "duplicate:eos"])
+NAMES = st.sampled_from([STALE, "ryw-violation:register", "lost-write:eos", "duplicate:eos"])
 FAULTS = st.sets(st.sampled_from(["kill", "power", "pause", "torn-write", "disk-full"]), max_size=3)
 SIGNATURES = st.lists(st.builds(lambda name, x: f"{name}@{'.'.join(sorted(x))}".rstrip("@"), NAMES, FAULTS))
 
