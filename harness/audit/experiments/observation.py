@@ -121,6 +121,8 @@ def read_findings_of_finished_run(folder: Path, spec: Spec, scenario: Scenario) 
         or _explain_unexpected_isr_size(folder, spec, scenario, windows)
         or _explain_blind_spot(scenario, result, history, lost=any(harm in harms for harm in LOSSES))
     )
+    if not scenario.clients:  # The workload has chosen their number.
+        scenario = replace(scenario, clients=resolve_plan(spec).spec.concurrency)
     impact = _measure(history, result.impact, scenario, outages) if result.impact else None
     latencies = impact.latencies if impact else ()
     return Observation(
