@@ -14,7 +14,8 @@
 - Null records in a fetch response mean that there are none. aiokafka can take them for a record that is too
   large, and then skips an offset.
 - A rejected commit can be followed by an abort, after which the producer continues.
-- OFFSET_OUT_OF_RANGE from a possibly stale leader does not reset the position (see `stale_leaders`).
+- OFFSET_OUT_OF_RANGE from a possibly stale leader does not reset the position, and its
+  OUT_OF_ORDER_SEQUENCE_NUMBER does not duplicate a batch (see `stale_leaders`).
 - A connection failure during coordinator lookup is retried and does not stop the sender.
 - An abortable error keeps the transaction's partition list. Otherwise the abort would never be sent, and the
   records would join the next transaction.
@@ -52,7 +53,7 @@ from aiokafka.util import create_future
 from .pipelining import Accumulator, PipeliningSender, ProduceHandler
 from .protocol import EndTxn, InitProducerId, OffsetFetch, TxnOffsetCommit
 from .stable_offsets import limit_to_stable
-from .stale_leaders import FETCH, StaleLeaderFilter
+from .stale_leaders import FETCH, StaleLeaderFilter, StaleSequenceFilter
 from .truncation import TruncationDetector
 
 log = logging.getLogger(__name__)
@@ -323,6 +324,8 @@ class Producer(AIOKafkaProducer):
         if plain is not None:
             self._txn_manager = EpochTransactionManager(plain.transactional_id, plain.transaction_timeout_ms)
             self._txn_manager.adds_all_partitions = adds_all_partitions
+            if plain.transactional_id is None:
+                self.client.send = StaleSequenceFilter(self.client).send
         plain_line = self._message_accumulator
         self._message_accumulator = Accumulator(
             self._metadata,

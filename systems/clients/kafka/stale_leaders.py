@@ -1,4 +1,4 @@
-"""Protects Kafka consumers from errors sent by a broker that still believes that it leads a partition
+"""Protects Kafka clients from errors sent by a broker that still believes that it leads a partition
 after it has been replaced.
 
 A deposed leader's log stops growing, so a consumer that is further ahead gets OFFSET_OUT_OF_RANGE. aiokafka
@@ -26,6 +26,11 @@ cut off permanently.
 """
 
 _OUT_OF_RANGE = kafka.OffsetOutOfRangeError.errno
+_OUT_OF_ORDER = kafka.OutOfOrderSequenceNumber.errno
+_UNKNOWN = kafka.UnknownError.errno
+_PRODUCE = 0
+_BATCH_ID = slice(43, 57)
+"""The producer ID, epoch and base sequence in a record batch."""
 _EARLIEST = -2
 _LATEST = -1
 _CONSUMER = -1
@@ -70,19 +75,72 @@ class StaleLeaderFilter:
         return response
 
     async def _rules_out_stale_log(self, node_id: int, place: Place, offset: int) -> bool:
-        if await self._list_offset(node_id, place, _EARLIEST) > offset:
+        if await _list_offset(self._send, node_id, place, _EARLIEST) > offset:
             return True
         had_offset = self._high_watermarks.pop((node_id, place), -1) >= offset
-        return self._verifies and had_offset and await self._list_offset(node_id, place, _LATEST) >= offset
+        return (
+            self._verifies
+            and had_offset
+            and await _list_offset(self._send, node_id, place, _LATEST) >= offset
+        )
 
-    async def _list_offset(self, node_id: int, place: Place, timestamp: int) -> int:
-        """Return the start or the end of the broker's log, or -1 after an error."""
-        topic, partition = place
-        try:
-            response = await self._send(
-                node_id, OffsetRequest(_CONSUMER, 0, [(topic, [(partition, timestamp)])])
-            )
-        except kafka.KafkaError:
-            return -1
-        answers = (answer for _, answers in response.topics for answer in answers)
-        return next((int(answer[-1]) for answer in answers if answer[1] == 0), -1)
+
+class StaleSequenceFilter:
+    """Wraps an idempotent producer's `send` method, so that a former leader cannot make it write twice.
+
+    Such a broker lacks the producer's latest batches, and rejects the next one as out of order. The producer
+    would send that batch again under a new epoch (KIP-360), although the real leader may have stored an
+    earlier attempt. The Java client never returns to an older leader. This one fails the batch, with an
+    unknown outcome. A retry would not do, because an unclean election looks the same.
+    """
+
+    def __init__(self, client: Any) -> None:
+        self._send = client.send
+        self._acknowledged: dict[Place, dict[int, int]] = {}
+        """The last offset that each broker has acknowledged."""
+        self._attempts: dict[tuple[Place, bytes], set[int]] = {}
+        """The brokers to which each unacknowledged batch was sent."""
+
+    async def send(self, node_id: int, request: Any, **options: Any) -> Any:
+        if request.API_KEY != _PRODUCE:
+            return await self._send(node_id, request, **options)
+        batches = {
+            (topic, index): bytes(data[_BATCH_ID])
+            for topic, parts in request._topics
+            for index, data in parts
+        }
+        for batch in batches.items():
+            self._attempts.setdefault(batch, set()).add(node_id)
+        response = await self._send(node_id, request, **options)
+        for topic, partitions in response.topics:
+            for number, (index, code, offset, *rest) in enumerate(partitions):
+                place = topic, index
+                batch = place, batches.get(place, b"")
+                if code == 0:
+                    self._attempts.pop(batch, None)
+                    self._acknowledged.setdefault(place, {})[node_id] = offset
+                elif (
+                    code == _OUT_OF_ORDER
+                    and len(self._attempts.get(batch, ())) > 1
+                    and await self._is_behind(node_id, place)
+                ):
+                    partitions[number] = (index, _UNKNOWN, offset, *rest)
+        return response
+
+    async def _is_behind(self, node_id: int, place: Place) -> bool:
+        """Return True if the broker has led before, and lacks a record that a later leader acknowledged."""
+        offsets = self._acknowledged.get(place, {})
+        if node_id not in offsets or offsets[node_id] == (latest := max(offsets.values())):
+            return False
+        return 0 <= await _list_offset(self._send, node_id, place, _LATEST) <= latest
+
+
+async def _list_offset(send: Any, node_id: int, place: Place, timestamp: int) -> int:
+    """Return the start or the end of the broker's log, or -1 after an error."""
+    topic, partition = place
+    try:
+        response = await send(node_id, OffsetRequest(_CONSUMER, 0, [(topic, [(partition, timestamp)])]))
+    except kafka.KafkaError:
+        return -1
+    answers = (answer for _, answers in response.topics for answer in answers)
+    return next((int(answer[-1]) for answer in answers if answer[1] == 0), -1)
