@@ -16,6 +16,8 @@ this step.
 """
 UNACKNOWLEDGED_OUTPUT = "program.output.unacknowledged"
 """The counterpart of `OUTPUT` for a producer with acks=0. Only scenarios wait for this step."""
+TRANSACTION_COMMIT = "coordinator.prepare_commit.written"
+"""A transaction of any client has committed, and its producer has no response yet."""
 
 
 def signal_step_if_client_is_app(env: NodeEnvironment, client_id: str | None, step: str) -> None:

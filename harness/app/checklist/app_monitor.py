@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Sequence
 
 from ...api.app_input import HTTP_INPUT
-from ...api.client_activity import GENERATION, HARNESS
+from ...api.client_activity import DECIDED, GENERATION, HARNESS, TRANSACTION
 from ...api.history.ops import Op
 from ...api.node import NodeEvent
 from .instances import Instances
@@ -94,6 +94,11 @@ class AppMonitor:
         """Every (group, topic) pair for which the application has committed offsets."""
         self.last_read_ns: dict[str, int] = {}
         """When the application last started to read each partition."""
+        self._transactional_producers: set[int] = set()
+        self.commits_separately = False
+        """True if the application writes in transactions, but its latest offset commit was outside them."""
+        self.is_own_transaction: dict[str, bool] = {}
+        """For each broker, whether the transaction that it has last committed was the application's."""
         self.ownership = Ownership()
         self.instances = Instances()
 
@@ -145,6 +150,8 @@ class AppMonitor:
             self.ownership.record_assignment(
                 event.time, fields["group"], fields["member"], fields["assigned"]
             )
+        elif event.kind == TRANSACTION and DECIDED.get(fields["state"]):
+            self.is_own_transaction[event.node] = fields["producer_id"] in self._transactional_producers
         elif not event.kind.startswith("client-") or HARNESS.fullmatch(fields.get("client", "")):
             return
         elif event.kind == "client-joined":
@@ -156,10 +163,13 @@ class AppMonitor:
             self.ownership.record_assignment(
                 event.time, fields["group"], fields["member"], fields["partitions"]
             )
-        elif event.kind == "client-wrote" and fields["transactional"] and self.last_output_ns >= 0:
+        elif event.kind == "client-wrote" and fields["transactional"]:
+            self._transactional_producers.add(fields.get("producer_id", -1))
             # The open transaction of a killed instance can hide later outputs from readers for a minute.
-            self.last_output_ns = max(self.last_output_ns, event.time)
+            if self.last_output_ns >= 0:
+                self.last_output_ns = max(self.last_output_ns, event.time)
         elif event.kind == "client-committed":
+            self.commits_separately = bool(self._transactional_producers) and fields.get("producer_id") == -1
             self._read_commit(event.node, fields["group"], fields.get("member", ""), fields["offsets"])
 
     def _read_commit(self, broker: str, group: str, member: str, offsets: dict[str, int]) -> None:

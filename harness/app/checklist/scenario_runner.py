@@ -104,6 +104,7 @@ class ScenarioRunner(RunPacer):
         self._instances = [node.name for node in self._cluster.topology.applications if not node.spare]
         self._members = 0
         """The number of group members while all instances are working."""
+        self._crashes_after_output = 0
         self._crashes_after_commit: Counter[tuple[str, str]] = Counter()
         self._warm_up = Execution(name=WARM_UP, shortfall=INTERRUPTED)
         self._executions = [Execution(name=steps[0].pacing.name) for steps in self._scenarios]
@@ -509,10 +510,13 @@ class ScenarioRunner(RunPacer):
                 # A graceful shutdown needs the broker, and a delay is meant to let the response through.
                 hold = None if pacing.delay_ms or fault.kind == "stop" else injected
                 filters = self._filter_by_instance(step) or (self._choose_trigger_filter(step),)
+                trigger = pacing.after
+                if self._is_transaction_due(step):
+                    trigger, filters = "transaction", (self._is_own_transaction, lambda _: True)
                 self._is_awaiting_trigger = True
-                until_ns = self._now_ns() + int(TRIGGERS[pacing.after].wait_s * SECOND_NS)
-                with self._showing(lambda: (f"the application's next {pacing.after}", until_ns)):
-                    node = await wait_for_trigger(self._cluster, pacing.after, fault.selector, hold, *filters)
+                until_ns = self._now_ns() + int(TRIGGERS[trigger].wait_s * SECOND_NS)
+                with self._showing(lambda: (f"the application's next {trigger}", until_ns)):
+                    node = await wait_for_trigger(self._cluster, trigger, fault.selector, hold, *filters)
                 self._is_awaiting_trigger = False
             if node is not None and pacing.after == "produce":
                 fault = msgspec.structs.replace(fault, selector=node)
@@ -527,6 +531,21 @@ class ScenarioRunner(RunPacer):
             self._monitor.update(self._now_ns())
             await self._system.expire_sessions(self._cluster, self._monitor.members)
         return node
+
+    def _is_transaction_due(self, step: _Step) -> bool:
+        """Return True for every other crash after an output, if offsets are committed outside transactions.
+
+        A crash at the write only aborts the transaction. The output takes effect with its commit.
+        """
+        is_crash = step.fault.kind == "kill" and step.pacing.after == "output" and step.pacing.expire_sessions
+        if not (is_crash and self._monitor.commits_separately and self._config.get(OWN_TRIGGERS)):
+            return False
+        self._crashes_after_output += 1
+        return self._crashes_after_output % 2 == 1
+
+    def _is_own_transaction(self, node: str) -> bool:
+        self._monitor.update(self._now_ns())
+        return self._monitor.is_own_transaction.get(node, False)
 
     def _filter_by_instance(self, step: _Step) -> tuple[Callable[[str], bool], ...]:
         """Return the filters with which a fault at one instance waits for the work of that instance.

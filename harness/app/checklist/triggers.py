@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from ...api.client_steps import COMMIT, FETCH, OUTPUT, PRODUCE, UNACKNOWLEDGED_OUTPUT
+from ...api.client_steps import COMMIT, FETCH, OUTPUT, PRODUCE, TRANSACTION_COMMIT, UNACKNOWLEDGED_OUTPUT
 from ...api.cluster import Cluster
 
 
@@ -31,6 +31,12 @@ TRIGGERS: Mapping[str, Trigger] = {
         5.0,
         "no burst of outputs came within 5 s, so the fault came at another moment",
         fallback=(PRODUCE,),  # for an application that is too slow to write in bursts
+    ),
+    "transaction": Trigger(
+        (TRANSACTION_COMMIT,),
+        5.0,
+        "no transaction committed within 5 s, so the fault came at another moment",
+        fallback=(PRODUCE,),
     ),
     "fetch": Trigger(
         (FETCH,), 4.0, "no records were fetched within 4 s, so the fault came at another moment"
