@@ -510,7 +510,7 @@ class ScenarioRunner(RunPacer):
                 # A graceful shutdown needs the broker, and a delay is meant to let the response through.
                 hold = None if pacing.delay_ms or fault.kind == "stop" else injected
                 filters = self._filter_by_instance(step) or (self._choose_trigger_filter(step),)
-                trigger = pacing.after
+                trigger: str = pacing.after
                 if self._is_transaction_due(step):
                     trigger, filters = "transaction", (self._is_own_transaction, lambda _: True)
                 self._is_awaiting_trigger = True
