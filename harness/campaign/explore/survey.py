@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.errors import UserError
-from ...api.failures import PROVOKED_BY
+from ...api.failures import IMPOSSIBLE_REPLY, PROVOKED_BY, is_accepted
 from ...api.log_settings import FINAL_CONTRACT
 from ...api.results import Blame, Verdict
 from ...api.schedule import Fault, Schedule
@@ -78,6 +78,11 @@ def run_job(job: Job) -> Cell:
             if result.interrupted
             else replace(cell, status="accepted" if cell.accepted else "passed")
         )
+    # A new anomaly also turns the accepted replies into remarks, but it has not cured them.
+    replies = (
+        each.signature for each in store.read_failures(outcome.folder) if each.kind == IMPOSSIBLE_REPLY
+    )
+    masked = {*(result.masked or ()), *(each for each in replies if is_accepted(each, job.spec.accept))}
     return replace(
         cell,
         status="failed" if findings else "unknown",
@@ -86,7 +91,7 @@ def run_job(job: Job) -> Cell:
         folder=str(outcome.folder),
         command=result.repro or "",
         is_partial=result.has_ended_early,
-        masked=list(result.masked or ()),
+        masked=sorted(masked),
         unrecovered=not findings and result.may_hide_failure(job.spec.accept),
     )
 
