@@ -199,7 +199,7 @@ class Survey:
         else:
             is_first = place in self.cells and self.cells[place].status == "not run"
             self.cells[place] = record
-            # No other run can stand in for the one without faults, so it gets a second attempt.
+            # The verdict requires a conclusive run without faults, so retry it once.
             is_retried = record.fault == CALM and record.status == "unknown" and not record.unrecovered
             if is_first and is_retried and record.workload in self._calm:
                 self._waiting.insert(0, self._calm[record.workload])

@@ -35,6 +35,7 @@ _CRC, _CRC_AT = struct.Struct(">I"), 17
 _CRC_COVERS_FROM = 21
 _PRODUCER, _PRODUCER_AT = struct.Struct(">qhi"), 43
 """Producer id, epoch and base sequence in a record batch (magic 2)."""
+BATCH_ID = slice(_PRODUCER_AT, _PRODUCER_AT + _PRODUCER.size)
 
 
 class Accumulator(MessageAccumulator):

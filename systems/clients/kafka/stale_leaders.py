@@ -19,6 +19,8 @@ from typing import Any
 from aiokafka import errors as kafka
 from aiokafka.protocol.offset import OffsetRequest
 
+from .pipelining import BATCH_ID
+
 FETCH = 1
 GRACE_PERIOD_S = 30.0
 """How long OFFSET_OUT_OF_RANGE is ignored. A deposed leader learns of its successor sooner, unless it is
@@ -29,8 +31,6 @@ _OUT_OF_RANGE = kafka.OffsetOutOfRangeError.errno
 _OUT_OF_ORDER = kafka.OutOfOrderSequenceNumber.errno
 _UNKNOWN = kafka.UnknownError.errno
 _PRODUCE = 0
-_BATCH_ID = slice(43, 57)
-"""The producer ID, epoch and base sequence in a record batch."""
 _EARLIEST = -2
 _LATEST = -1
 _CONSUMER = -1
@@ -105,9 +105,7 @@ class StaleSequenceFilter:
         if request.API_KEY != _PRODUCE:
             return await self._send(node_id, request, **options)
         batches = {
-            (topic, index): bytes(data[_BATCH_ID])
-            for topic, parts in request._topics
-            for index, data in parts
+            (topic, index): bytes(data[BATCH_ID]) for topic, parts in request._topics for index, data in parts
         }
         for batch in batches.items():
             self._attempts.setdefault(batch, set()).add(node_id)
