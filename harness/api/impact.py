@@ -6,22 +6,39 @@ Times are in seconds since the start of the run.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import msgspec
 
 END_TO_END = "end-to-end"
 MAX_MEASURES = 3
 """The number of measures that a workload may add."""
+MAX_CPU_WAIT_SHARE = 0.25
+
+
+class Bounds(NamedTuple):
+    """The least and the most that a figure can be."""
+
+    low: float
+    high: float | None
+    """None if the evidence gives no upper bound."""
 
 
 class Period(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A period in which requests were not served."""
+    """A period in which a partition or shard had work waiting, and completed none."""
 
     start_s: float
     end_s: float
     partial: bool = False
-    """True if other requests of the same kind were served. A partition that serves none is down."""
+    """True if another partition, shard or node completed work of the same kind meanwhile."""
     unfinished: bool = False
     """True if the workload ended first, so that the outage may have been longer."""
+    until_healed: bool = False
+    """True if the outage lasted until chaos ended a fault, so that a longer fault may have prolonged it."""
+    is_output: bool = False
+    """True if the results of a group, a transaction, a pipeline or an application waited."""
+    margin_s: float = 0.0
+    """How much earlier the outage may have begun, because no work waited before it."""
 
     @property
     def seconds(self) -> float:
@@ -33,10 +50,25 @@ class Outage(msgspec.Struct, frozen=True):
 
     total_s: float = 0.0
     longest_s: float = 0.0
-    """Periods that adjoin count as one outage."""
+    """The lower bound of the longest outage of one partition or shard."""
     periods: tuple[Period, ...] = ()
     unobserved_s: float = 0.0
     """Further time in which too few requests were made to tell."""
+    unobserved: tuple[Period, ...] = ()
+    """The periods of that time."""
+
+    @property
+    def bounds(self) -> Bounds:
+        """The bounds of the longest outage, in seconds."""
+        if any(period.unfinished for period in self.periods):
+            return Bounds(self.longest_s, None)
+        widest = max((period.seconds + period.margin_s for period in self.periods), default=0.0)
+        return Bounds(self.longest_s, round(max(widest, self.longest_s) + self.unobserved_s, 3))
+
+    @property
+    def until_healed(self) -> bool:
+        """True if the longest outage lasted until chaos ended a fault."""
+        return any(period.until_healed and period.seconds >= self.longest_s for period in self.periods)
 
     @property
     def partial_s(self) -> float:
@@ -72,16 +104,35 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[LostWrites, ...] = ()
     is_lower_bound: bool = False
     """True if the final reads did not finish, so that more writes may be lost."""
+    largest_at_most: int | None = None
+    longest_at_most_s: float | None = None
+    """The upper bounds of `largest` and `longest_s`, if several faults may have lost the same writes."""
+    unacknowledged: int = 0
+    """The writes that were read and are gone, but were never acknowledged. No other figure includes them."""
+
+    @property
+    def bounds(self) -> Bounds:
+        """The bounds of the most writes that one fault lost."""
+        return Bounds(self.largest, None if self.is_lower_bound else self.largest_at_most or self.largest)
+
+    @property
+    def bounds_s(self) -> Bounds:
+        """The bounds of the most seconds of writes that one fault lost."""
+        if self.longest_s is None or self.is_lower_bound:
+            return Bounds(self.longest_s or 0.0, None)
+        return Bounds(self.longest_s, self.longest_at_most_s or self.longest_s)
 
 
 class Latency(msgspec.Struct, frozen=True, kw_only=True):
-    """The latency of one operation outside faults and outages."""
+    """The latency of one operation, either outside faults or during one."""
 
     operation: str
     """The name of the operation in the history, or `end-to-end` from an input to its visible result."""
     median_ms: float
     p99_ms: float
     samples: int
+    failed_share: float | None = None
+    """The share of the requests that failed or never returned, from 0 to 1. Runs before 0.13 lack it."""
 
 
 class Measure(msgspec.Struct, frozen=True):
@@ -94,12 +145,23 @@ class Measure(msgspec.Struct, frozen=True):
     """For example `s`, `%` or `records`."""
 
 
-class FaultSpan(msgspec.Struct, frozen=True):
-    """The time from the injection of a fault until it was healed."""
+class FaultSpan(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The time from the injection of a fault until it was healed, and what the fault cost.
+
+    An outage belongs to each fault that was active when it began or while it lasted.
+    """
 
     start_s: float
     end_s: float
     label: str
+    writes: Outage | None = None
+    reads: Outage | None = None
+    output: Outage | None = None
+    """The outages of the results of a group, a transaction, a pipeline or an application."""
+    latencies: tuple[Latency, ...] = ()
+    """Those of the requests that began during the fault."""
+    lost: Bounds | None = None
+    """The acknowledged writes that this fault lost."""
 
 
 class Impact(msgspec.Struct, frozen=True, kw_only=True):
@@ -112,14 +174,24 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     loss: Loss | None = None
     writes: Outage | None = None
     reads: Outage | None = None
+    """The outages of the probes' reads, and those of the workload's results."""
+    unprovoked: tuple[FaultSpan, ...] = ()
+    """The outages that met no injected fault, as after a crash that the workload caused."""
     latencies: tuple[Latency, ...] = ()
-    """That of a pipeline or group comes first, followed by the commonest write and read."""
+    """Those outside faults: that of a pipeline or group, followed by those of a write and a read."""
     measures: tuple[Measure, ...] = ()
     unmeasured: dict[str, str] = {}
     """The reason why `loss`, `writes`, `reads` or `latencies` is missing."""
     simulated: bool = False
     timeouts: dict[str, int] = {}
     """The timeouts of the run, in milliseconds, that are shorter than the product's defaults."""
+    cpu_wait_share: float | None = None
+    """The share of the time in which the probes waited for a CPU, on a real backend."""
+
+    @property
+    def is_machine_busy(self) -> bool:
+        """True if the machine was too busy to trust the times."""
+        return (self.cpu_wait_share or 0.0) > MAX_CPU_WAIT_SHARE
 
     @property
     def longest_outage_s(self) -> float | None:
