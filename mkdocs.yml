@@ -37,48 +37,48 @@ nav:
       - Install and upgrade: installation.md
       - Tutorial: tutorial.md
       - Glossary: glossary.md
-  - Test an application:
+  - Run a test:
+      - Kafka's guarantees: guides/kafka.md
+      - Releases of Kafka in simulation: guides/kafka-releases.md
+      - Quorums, clocks and counters: guides/quorum-store.md
+      - Processes, Docker and SSH: guides/backends.md
+      - Supported servers: guides/servers.md
+      - Apache Kafka itself: guides/apache-kafka.md
+      - Transaction isolation: guides/transactions.md
+      - Does my failover lose data?: guides/failover.md
+      - Your own system: guides/your-system.md
+      - Passwords and ports: guides/secrets.md
+  - Inject faults:
+      - Nemeses and schedules: guides/faults.md
+      - Absences that last days: guides/absences.md
+      - Power and disks: guides/disks.md
+  - Understand a result:
+      - Verdicts: guides/verdicts.md
+      - Reports, replay and shrinking: guides/failures.md
+  - Gate CI:
+      - CI: guides/ci.md
+      - pytest and Python: guides/python.md
+  - Study a setting:
+      - Compare settings: guides/sweeps.md
+      - Loss, outages and latency: reference/measures.md
+      - Standard trade-offs: reference/studies.md
+      - Which settings lose data: reference/hazards.md
+  - Other tools:
       - Compose projects: guides/compose.md
       - Checks for Compose projects: guides/compose-checks.md
       - Nemeses for Compose projects: guides/compose-nemeses.md
       - Antithesis assertions and templates: guides/antithesis.md
       - Kafka applications: guides/applications.md
       - Contracts and sinks: guides/contracts.md
-      - asyncio code: guides/asyncio.md
-  - Test a system:
-      - Supported servers: guides/servers.md
-      - Does my failover lose data?: guides/failover.md
-      - Transaction isolation: guides/transactions.md
-      - Kafka's guarantees: guides/kafka.md
-      - Quorums, clocks and counters: guides/quorum-store.md
-      - Your own system: guides/your-system.md
-      - Client libraries and embedded stores: guides/drivers.md
-      - Releases of Kafka in simulation: guides/kafka-releases.md
-      - Apache Kafka itself: guides/apache-kafka.md
-      - Kafka client libraries: guides/kafka-clients.md
-      - Processes, Docker and SSH: guides/backends.md
-  - Inject faults:
-      - Nemeses and schedules: guides/faults.md
-      - Absences that last days: guides/absences.md
-      - Power and disks: guides/disks.md
-      - Crash states: guides/crash-states.md
-      - Search for rare failures: guides/search.md
-  - Check a history:
-      - Models and checkers: guides/histories.md
-      - Formats and mappings: guides/history-formats.md
-  - Test a configuration:
       - Audit Kafka: guides/audit.md
       - Audit Cassandra: guides/audit-cassandra.md
-      - Compare settings: guides/sweeps.md
-      - Standard trade-offs: reference/studies.md
-      - Which settings lose data: reference/hazards.md
-  - Automate:
-      - CI: guides/ci.md
-      - pytest and Python: guides/python.md
-      - Passwords and ports: guides/secrets.md
-  - Understand a result:
-      - Verdicts: guides/verdicts.md
-      - Reports, replay and shrinking: guides/failures.md
+      - Client libraries and embedded stores: guides/drivers.md
+      - Kafka client libraries: guides/kafka-clients.md
+      - Search for rare failures: guides/search.md
+      - Crash states: guides/crash-states.md
+      - asyncio code: guides/asyncio.md
+      - Recorded histories: guides/histories.md
+      - Formats of histories: guides/history-formats.md
   - Evidence:
       - Bugs found: reference/bugs-found.md
       - Bug reports: reference/bug-reports.md
@@ -87,7 +87,6 @@ nav:
       - Kafka clients compared: reference/kafka-clients.md
       - Measurements: benchmarks/RESULTS.md
   - Reference:
-      - Loss, outages and latency: reference/measures.md
       - What works with each command: reference/features.md
       - Engines for Compose: reference/compose-engines.md
       - Commands: reference/commands.md

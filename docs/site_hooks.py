@@ -23,7 +23,7 @@ TOP_LEVEL_PAGES = (
     "benchmarks/RESULTS.md",
 )
 RELATIVE_LINK = re.compile(r"\[(?P<text>[^\[\]]*)\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)]*)?\)")
-README_TABLE = re.compile(r"^.*\(\.\./README\.md#start-from-what-you-have\).*$", re.MULTILINE)
+README_TABLE = re.compile(r"^.*\(\.\./README\.md#other-tools\).*$", re.MULTILINE)
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
@@ -42,8 +42,8 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
 
 
 def _read_readme_table() -> str:
-    """Return the README's table of starting points. It replaces the link to it, as the site has no README."""
-    section = (ROOT / "README.md").read_text().split("## Start from what you have\n")[1].split("\n## ")[0]
+    """Return the README's table of other tools. It replaces the link to it, as the site has no README."""
+    section = (ROOT / "README.md").read_text().split("## Other tools\n")[1].split("\n## ")[0]
     return section.strip().replace("](docs/", "](")
 
 

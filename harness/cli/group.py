@@ -34,36 +34,38 @@ BEGAN = "chaos.began_s"
 """The key in `click.Context.meta` of the time at which the command began, before its modules were loaded."""
 
 COMMAND_SECTIONS = {
-    "Run tests": {
+    "Run a test": {
         "test": "run a workload under fault injection and check the history",
-        "compose": "test your Docker Compose project under faults, with its own tests",
-        "app": "test your Kafka application for lost or duplicate output under faults",
-        "client": "test the guarantees of a Kafka client library, in any language",
-        "audit": "test whether your Kafka configuration files can lose data, and suggest a fix",
+    },
+    "Gate CI": {
         "ci": "run the test suite in chaos.toml, with JUnit and Markdown output",
     },
-    "Check recorded histories": {
-        "check": "check a history file or a stored run",
-        "convert": "convert a history to the format of another checker",
+    "Study what a setting loses and costs": {
+        "study": "run a sweep, and answer a question about it in prose",
+        "sweep": "compare the anomalies, loss, outages and latency of several configurations",
     },
-    "Investigate a failure": {
+    "Investigate a result": {
         "report": "write the HTML report of a run",
         "runs": "write an HTML index of the runs in a directory",
         "compare": "show how the settings and results of two runs differ",
         "replay": "repeat a stored run and verify that the history is the same",
         "shrink": "minimize a failing run and export it as a pytest file",
     },
-    "Run many tests": {
-        "sweep": "print a table of the anomalies of each configuration under each nemesis",
-        "study": "run a sweep, and answer a question about it in prose",
-        "explore": "search for rare failures that independent seeds miss",
-        "bugs": "list the catalogue of known bugs, or verify that they are detected",
-    },
     "Set up and look up": {
         "list": "list systems, workloads, nemeses, checkers, backends and settings",
         "new": "create an adapter, a contract or a driver from a template",
         "doctor": "check which backends this machine can run, and suggest fixes",
         "up": "start a local cluster for manual experiments",
+        "bugs": "list the catalogue of known bugs, or verify that they are detected",
+    },
+    "Other tools": {
+        "compose": "test your Docker Compose project under faults, with its own tests",
+        "app": "test your Kafka application for lost or duplicate output under faults",
+        "audit": "test whether your Kafka or Cassandra configuration can lose data, and suggest a fix",
+        "client": "test the guarantees of a Kafka client library, in any language",
+        "explore": "search for rare failures that independent seeds miss",
+        "check": "check a history file or a stored run",
+        "convert": "convert a history to the format of another checker",
     },
 }
 """The sections of `chaos --help`: title -> command -> summary."""
@@ -228,6 +230,13 @@ def chaos(context: click.Context) -> None:
     """Fault-injection testing for distributed systems, in the style of Jepsen. chaos runs a workload
     against a real or simulated cluster, injects faults, records the history of client operations and
     checks it for consistency violations.
+
+    \b
+    Examples:
+      chaos test --nemesis partition --workload eos
+      chaos test --nemesis partition --workload eos --on docker
+      chaos ci chaos.toml --junit results.xml
+      chaos study acks
     """
     if os.environ.get("NO_COLOR"):
         context.color = False

@@ -62,7 +62,7 @@ COMMON = {
     "doctor": Usage(options="--on --system --clean", example="--on docker"),
     "up": Usage(options="--nodes --set --dir", example="broker --nodes 3"),
 }
-FIRST_COMMANDS = ("compose", "test", "app", "audit", "check", "explore", "ci", "list", "doctor")
+FIRST_COMMANDS = ("test", "ci", "study", "list", "doctor", "compose", "app", "audit", "explore", "check")
 
 
 def asks_for_short_help(context: click.Context, arguments: list[str]) -> bool:

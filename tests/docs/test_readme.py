@@ -23,8 +23,6 @@ KAFKA_BUG = dict(re.findall(r"```console\n\$ (.+isolated-coordinator.+)\n((?:.+\
 """The commands for the bug of Kafka that the README mentions."""
 
 NEED_A_SERVER = (
-    "chaos test --system etcd",
-    "chaos test --system examples/clusters/",
     "chaos test --system kafka",
     "chaos test --system klite.toml",
     "chaos test --on docker",
@@ -32,7 +30,6 @@ NEED_A_SERVER = (
     "chaos app",
 )
 RESULTS = {
-    "chaos new system": (0, "wrote mystore.py"),
     "chaos new driver": (0, "mydriver"),
     "chaos explore": (1, "not-atomic"),
     "pytest": (1, "chaos: found in run"),
@@ -118,6 +115,3 @@ def test_the_figures_of_performance_are_those_of_the_measurements():
         (r"needs about (\d+)", r"Elle \S+ took ([\d.]+)"),
     ]:
         assert int(re.search(quoted, readme)[1]) == round(float(re.search(measured, results)[1]))
-    rows = re.findall(r"(?m)^\| (?:Broker|Quorum store) \| (\d+) \| [\d.]+ \| \d+ \| (\d+) \|$", results)
-    entries, exposed = (sum(map(int, column)) for column in zip(*rows, strict=True))
-    assert f"expose {exposed} of the {entries} " in readme
