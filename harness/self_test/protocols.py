@@ -14,7 +14,7 @@ from ..api.system import RoleUnknownError
 from ..api.wire_protocol import Shard
 from ..run.health.probe_crashes import find_probe_crashes
 from .base import SETTLE_S, CheckOutcome
-from .roles import UNKNOWN_LEADER
+from .roles import UNKNOWN_LEADER, replay_events
 
 
 async def check_protocol(
@@ -53,9 +53,7 @@ def _describe_shard(shard: Shard, *, is_only: bool) -> str:
 
 
 def _check_leader(system: ProtocolSystem, cluster: Cluster) -> CheckOutcome:
-    view = system.view(cluster.topology)
-    for event in cluster.events:
-        view.observe(event)
+    view = replay_events(system, cluster)
     led = (event.fields["subject"] for event in cluster.events if event.kind == get_event_kind(Leads))
     subject = next(led, system.name)
     with contextlib.suppress(RoleUnknownError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 from collections.abc import Mapping
 from typing import Any
@@ -15,6 +16,7 @@ from ..adapters.single_file.system import ROLE_ADVICE, SingleFileSystem
 from ..adapters.single_file.threads import DedicatedThread
 from ..api.cluster import Cluster
 from ..api.errors import find_user_line_in_traceback
+from ..api.system import ClusterView, RoleUnknownError
 from .base import ANSWER_S, CheckOutcome
 
 UNKNOWN_LEADER = CheckOutcome(f"the leader is unknown, so faults take the nodes in turn: {ROLE_ADVICE}", None)
@@ -27,6 +29,41 @@ def check_leader_is_known(system: object, cluster: Cluster) -> list[CheckOutcome
     if system.reports_leaders or system.has_inferred_leader:
         return []
     return [UNKNOWN_LEADER]
+
+
+async def check_leader_writes(system: object, cluster: Cluster) -> list[CheckOutcome]:
+    """Return a failure if faults would aim at a leader that accepts no writes, although another node does.
+    Call this after writing to every node.
+    """
+    if not isinstance(system, SingleFileSystem) or not (system.reports_leaders and system.writers):
+        return []
+    if _find_idle_leader(system, cluster):
+        await system.is_healthy(cluster)  # An election may have taken place since the last writes.
+    if not (leader := _find_idle_leader(system, cluster)):
+        return []
+    what = (
+        f"{leader} claims to lead, but only {', '.join(sorted(system.writers))} accepted writes, so faults "
+        "would miss the leader: define `role(node)` so that it returns 'leader' only at the node that leads"
+    )
+    return [CheckOutcome(what, good=False)]
+
+
+def _find_idle_leader(system: SingleFileSystem, cluster: Cluster) -> str | None:
+    view = replay_events(system, cluster)
+    for subject in getattr(view, "shards", ()) or [system.name]:
+        with contextlib.suppress(RoleUnknownError):
+            for leader in view.select("leader", subject):
+                if leader in system.list_non_writers(cluster):
+                    return leader
+    return None
+
+
+def replay_events(system: SingleFileSystem, cluster: Cluster) -> ClusterView:
+    """Return a new view that has observed the cluster's events so far."""
+    view = system.view(cluster.topology)
+    for event in cluster.events:
+        view.observe(event)
+    return view
 
 
 async def check_role_function(

@@ -20,7 +20,7 @@ from .base import PROBES, AdapterSelfTest, CheckOutcome
 from .drivers import DRIVER_PROBES, check_driver
 from .locks import LockSelfTest
 from .protocols import check_protocol
-from .roles import check_leader_is_known, check_role_function
+from .roles import check_leader_is_known, check_leader_writes, check_role_function
 
 WORKLOADS = {
     "key-value": "register",
@@ -113,7 +113,7 @@ async def run_self_tests(plan: Plan, capabilities: Sequence[str], cluster: Clust
         for capability in capabilities:
             trial = LockSelfTest if capability == "locks" else AdapterSelfTest
             found += await trial(plan.system, cluster, config, capability).run_checks()
-        found += check_leader_is_known(plan.system, cluster)
+        found += check_leader_is_known(plan.system, cluster) + await check_leader_writes(plan.system, cluster)
         found += [CheckOutcome(each, None) for each in getattr(cluster, "failed_starts", ())]
         # Several capabilities can produce the same finding.
         return list(dict.fromkeys(found))

@@ -38,6 +38,8 @@ class ClientObservations:
         """Whether each node accepted its last write, ordered from least to most recent."""
         self._took: set[str] = set()
         self._handovers = 0
+        self._took_in_role: dict[str, bool] = {}
+        """Whether each node has accepted any of the writes that it has received in its current role."""
         self.has_led: dict[str, bool] = {}
         """For each node that has reported a role, whether it was ever the leader."""
         self.shards: tuple[Shard, ...] = ()
@@ -52,8 +54,26 @@ class ClientObservations:
                 self._handovers += 1
             self._takes.pop(node, None)
             self._takes[node] = taken
+            self._took_in_role[node] = taken or self._took_in_role.get(node, False)
             if taken:
                 self._took.add(node)
+
+    def record_role(self, node: str, *, leads: bool) -> None:
+        self.has_led[node] = leads or self.has_led.get(node, False)
+        self._took_in_role.pop(node, None)
+
+    def rejects_writes(self, node: str) -> bool:
+        """Return True if the node has received writes since it reported its role, and rejected them all."""
+        return self._took_in_role.get(node) is False
+
+    def is_non_writer(self, node: str) -> bool:
+        """Return True if writes were tried at the node, and it accepted none."""
+        return node not in self.writers and (node in self._takes or bool(self.shards))
+
+    @property
+    def writers(self) -> frozenset[str]:
+        """The nodes that have accepted a write of the adapter's functions or of the latest health check."""
+        return frozenset(self._took).union(*(shard.writers for shard in self.shards))
 
     @property
     def leader(self) -> str | None:

@@ -366,6 +366,15 @@ class SingleFileSystem(ExternalSystem):
         """True if the responses to the writes so far show which node leads."""
         return self._learned.has_rejecting_node
 
+    @property
+    def writers(self) -> frozenset[str]:
+        """The nodes that have been seen to accept a write."""
+        return self._learned.writers
+
+    def list_non_writers(self, cluster: Cluster) -> list[str]:
+        """Return the nodes at which writes were tried, but none was accepted."""
+        return [*filter(self._learned.is_non_writer, list_client_facing_nodes(cluster))]
+
     async def ready(self, cluster: Cluster) -> None:
         # Time out just before the harness does, in order to report a specific reason.
         limit_s = int(self._config[READY.name]) / 1000 - 2 * POLL_S

@@ -19,7 +19,8 @@ RECENT_EVENTS = 200
 
 class AdapterClusterView:
     """A `ClusterView` that identifies the leader from the latest `role(node)` results, or else from the
-    nodes that accept writes. If the leader is unknown, the faults at it visit every node in turn.
+    nodes that accept writes. A node that rejects writes never leads, whatever it reports. If the leader is
+    unknown, the faults at it visit every node in turn.
     """
 
     def __init__(self, topology: Topology, learned: ClientObservations) -> None:
@@ -38,8 +39,7 @@ class AdapterClusterView:
             # Reinsert the entry, so that the most recent report is last.
             self._roles.pop(event.node, None)
             self._roles[event.node] = str(event.fields["role"]).lower()
-            has_led = self._learned.has_led
-            has_led[event.node] = has_led.get(event.node) or self._roles[event.node] in LEADER_ROLES
+            self._learned.record_role(event.node, leads=self._roles[event.node] in LEADER_ROLES)
         elif event.kind in ("listening", "exited"):
             self._roles.pop(event.node, None)
 
@@ -68,6 +68,7 @@ class AdapterClusterView:
         nodes = self._get_replica_set(argument)
         leaders = [name for name, role in self._roles.items() if role in LEADER_ROLES]
         leaders = [name for name in leaders if name in nodes or not self.shards]
+        leaders = [name for name in leaders if not self._learned.rejects_writes(name)]
         leader = leaders[-1] if leaders else self._learned.leader
         if leader is None or leader in self._proxies:  # A proxy accepts writes, but does not lead.
             raise RoleUnknownError(function)

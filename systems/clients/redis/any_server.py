@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
@@ -17,10 +18,13 @@ from ....harness.api.wire_protocol import Feature, Monitor
 from ..store_protocol import DELETE, PROBE, REPLICA, StoreProtocol
 from .client import CLIENTS
 from .connection import ErrorReply, RedisConnection
-from .roles import CONNECTING, FOLLOWER, PRIMARY
-from .routing import Routing
+from .replies import REDIRECTS
+from .roles import CONNECTING, FOLLOWER, PRIMARY, REJECTING, Role
+from .routing import MAX_PROBE_KEYS, Routing
 from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, PASSWORD, TRUST_REDIRECTS
 
+POLLED_KEYS = 20
+"""How many keys each poll tries at a node that redirects writes."""
 FOLLOWER_HINT = f"if healthy followers reply so, put a part of the reply in {FOLLOWER_ERROR.name}"
 
 
@@ -35,35 +39,56 @@ class RedisProtocol(StoreProtocol):
         super().__init__()
         self._routing = Routing()
         self._probe_keys: dict[str, str] = {}
+        self._role_keys: Counter[Address] = Counter()
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         return CLIENTS[capability](cluster, host, config, self._routing)
 
     async def read_role(self, address: Address, config: Mapping[str, Any]) -> str:
-        return await self._read_role(address, config, has_peers=True)
+        return await self._read_role(address, config, keys=MAX_PROBE_KEYS)
 
-    async def _read_role(self, address: Address, config: Mapping[str, Any], *, has_peers: bool) -> str:
-        """Return the role that the node states. Without one, it leads unless it rejects a read or a write."""
+    async def _read_role(self, address: Address, config: Mapping[str, Any], *, keys: int) -> str:
+        """Return the role that the node states, except that it leads only if it accepts a write to one of
+        this many keys. With 0, nothing is written.
+        """
         connection = RedisConnection(
             address, config["redis.timeout.ms"] / 1000, config[PASSWORD.name], rejections=()
         )
         follower_error = config[FOLLOWER_ERROR.name]
+        role = Role("")
         try:
             role = await self._routing.roles.read(connection)
             if role.link in CONNECTING:
                 raise ConnectionError("the replica is not connected to its primary")
             if not role.name or follower_error:
                 await connection.call("GET", PROBE)
-            if not role.name and has_peers:
-                await connection.call("SET", f"{PROBE}-role", 1)
+            if role.name in ("", PRIMARY) and keys and not await self._write(connection, address, keys):
+                return FOLLOWER
         except ErrorReply as error:
-            return REPLICA if follower_error and follower_error in str(error) else FOLLOWER
+            if follower_error and follower_error in str(error):
+                return REPLICA
+            return REJECTING if role.name == PRIMARY else FOLLOWER
         finally:
             await connection.close()
         return role.name or PRIMARY
 
+    async def _write(self, connection: RedisConnection, address: Address, keys: int) -> bool:
+        """Return False if the node redirects a write to each of the next `keys` keys. The primary of a shard
+        redirects only some, so the next call starts at the key that it has accepted.
+        """
+        for _ in range(keys):
+            try:
+                await connection.call("SET", f"{PROBE}-role-{self._role_keys[address]}", 1)
+            except ErrorReply as error:
+                if not str(error).startswith(REDIRECTS):
+                    raise
+                self._role_keys[address] = (self._role_keys[address] + 1) % MAX_PROBE_KEYS
+            else:
+                return True
+        return False
+
     def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
-        return partial(self._read_role, address, file.config, has_peers=len(file.members) > 1)
+        return partial(self._read_role, address, file.config, keys=POLLED_KEYS * (len(file.members) > 1))
 
     async def find_shard(self, cluster: Cluster, node: str, config: Mapping[str, Any]) -> str | None:
         async with self._connect(cluster, node, config) as client:

@@ -13,6 +13,8 @@ from .connection import ErrorReply, RedisConnection
 PRIMARY = "primary"
 FOLLOWER = "follower"
 """The role of a node that does not lead, but may forward or redirect commands."""
+REJECTING = "rejecting writes"
+"""The role of a node that claims to lead, but answers a write with an error."""
 CONNECTING = ("connect", "connecting", "handshake", "sync", "down")
 """The states of a replica's link before it receives writes."""
 MAX_UNANSWERED = 2

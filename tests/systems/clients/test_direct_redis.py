@@ -14,12 +14,13 @@ from chaos_harness.systems.clients.redis.any_server import RedisProtocol
 
 USUAL = {"ROLE": "-ERR unknown command", "GET": "$1\r\n1", "EXEC": "*1\r\n+OK"}
 SWAP = "WATCH GET MULTI SET EXEC"
+MASTER = "*1\r\n+master"
 SLAVE = "+role:slave"
 
 
 async def play(replies, act, settings=None):
     """Return the outcome of `act(protocol, cluster, config)`, and the commands that each node received. Node
-    `a` sends `replies`, where None closes the connection.
+    `a` sends `replies`, where None closes the connection, and an iterator has successive replies.
     """
     received = {"a": [], "b": []}
 
@@ -34,7 +35,7 @@ async def play(replies, act, settings=None):
             usual = USUAL | ({"SET": "+QUEUED"} if is_queuing else {})
             if (reply := (usual | replies if node == "a" else usual).get(name, "+OK")) is None:
                 break
-            writer.write(f"{reply}\r\n".encode())
+            writer.write(f"{reply if isinstance(reply, str) else next(reply)}\r\n".encode())
         writer.close()
 
     servers = {n: await asyncio.start_server(lambda r, w, n=n: serve(n, r, w), "127.0.0.1") for n in received}
@@ -171,12 +172,22 @@ def test_client_returns_to_its_own_node(monkeypatch):
     assert asyncio.run(play({"GET": None}, read_three_times)) == (None, "GET GET", "GET")
 
 
-@pytest.mark.parametrize(("reply", "role"), [("+OK", "primary"), ("-ERR not the leader", "follower")])
-def test_node_without_a_role_leads_only_if_it_accepts_writes(reply, role):
+@pytest.mark.parametrize(
+    ("claim", "reply", "role"),
+    [
+        (USUAL["ROLE"], "+OK", "primary"),
+        (USUAL["ROLE"], "-ERR not the leader", "follower"),
+        (MASTER, "+OK", "primary"),
+        (MASTER, "-MOVED 0 b:1", "follower"),
+        (MASTER, "-CLUSTERDOWN no leader", "rejecting writes"),
+        (MASTER, iter(["-MOVED 0 b:1", "-MOVED 1 b:1", "+OK"]), "primary"),  # It leads one of the shards.
+    ],
+)
+def test_node_leads_only_if_it_accepts_writes(claim, reply, role):
     def act(protocol, cluster, config):
         return protocol.read_role(cluster.address("a", ""), config)
 
-    assert asyncio.run(play({"SET": reply}, act))[0] == role
+    assert asyncio.run(play({"ROLE": claim, "SET": reply}, act))[0] == role
 
 
 def test_read_at_any_node_asks_for_its_own_copy_before_it_follows_a_redirect():
