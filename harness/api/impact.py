@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from .settings import Value
+
 END_TO_END = "end-to-end"
 MAX_MEASURES = 3
 """The number of measures that a workload may add."""
@@ -185,6 +187,8 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     simulated: bool = False
     timeouts: dict[str, int] = {}
     """The timeouts of the run, in milliseconds, that are shorter than the product's defaults."""
+    defaults: dict[str, tuple[Value, Value]] = {}
+    """The settings that `--set defaults=real` would change, each with the run's value and the product's."""
     cpu_wait_share: float | None = None
     """The share of the time in which the probes waited for a CPU, on a real backend."""
 

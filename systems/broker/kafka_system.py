@@ -31,7 +31,7 @@ from .permitted_anomalies import (
 from .profiles import PROFILES
 from .releases import RELEASES
 from .settings import AS_KAFKA
-from .timeouts import choose_pace, choose_timeouts
+from .timeouts import choose_defaults, choose_pace
 from .variations import list_variations
 
 
@@ -47,7 +47,7 @@ class KafkaSystem(System):
     hazards = HAZARDS
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        return choose_timeouts(given) | choose_request_defaults(given)
+        return choose_defaults(given) | choose_request_defaults(given)
 
     def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
         return list_variations(config)

@@ -1,4 +1,5 @@
-"""The setting `timeout.profile`, which replaces the short default timeouts with those of Apache Kafka.
+"""The settings that restore Apache Kafka's defaults: `timeout.profile` its timeouts, and `defaults` also the
+other settings that affect a figure.
 
 The short ones are not in Kafka's order. For example, they drop a follower from the ISR before one failover
 has ended, whereas Kafka keeps it for three. Some bugs need Kafka's order.
@@ -11,7 +12,8 @@ from typing import Any
 
 from ...harness.api.durations import MAX_DIVISOR, USUAL_TIMEOUT_MS, Pace, derive_waits, divide_timeouts
 from ...harness.api.errors import UserError
-from ...harness.api.settings import Scope
+from ...harness.api.real_defaults import DEFAULTS, has_real_defaults
+from ...harness.api.settings import Scope, Value
 from .releases import RELEASES
 
 PROFILE = Scope("broker")(
@@ -28,7 +30,16 @@ DIVISOR = Scope("broker")(
     minimum=1,
     maximum=MAX_DIVISOR,
 )
-SETTINGS = (PROFILE, DIVISOR)
+SETTINGS = (DEFAULTS, PROFILE, DIVISOR)
+REAL_DEFAULTS: Mapping[str, Value] = {
+    "linger.ms": 5,
+    "max.in.flight.requests.per.connection": 5,
+    "detect.truncation": True,
+    "log.segment.bytes": 1 << 30,
+    "log.retention.check.interval.ms": 300_000,
+    "log.cleaner.backoff.ms": 15_000,
+}
+"""The defaults of Kafka 4 and its Java client that affect a figure, besides `RELEASES.timeouts`."""
 
 _TIME_FACTOR = 5
 _RATE_DIVISOR = 8
@@ -42,19 +53,20 @@ _HARNESS_WAITS_MS = derive_waits(MAX_DIVISOR * USUAL_TIMEOUT_MS) | {"membership.
 def read_divisor(given: Mapping[str, Any]) -> int | None:
     """Return the divisor of Kafka's timeouts, or None if the run has the short ones."""
     divisor = int(DIVISOR.parse(given.get(DIVISOR.name, DIVISOR.default)))
-    if PROFILE.parse(given.get(PROFILE.name, PROFILE.default)) == "kafka":
+    if has_real_defaults(given) or PROFILE.parse(given.get(PROFILE.name, PROFILE.default)) == "kafka":
         return divisor
     if divisor != DIVISOR.default:
         raise UserError(f"{DIVISOR.name}={divisor} divides Kafka's timeouts: pass --set {PROFILE.name}=kafka")
     return None
 
 
-def choose_timeouts(given: Mapping[str, Any]) -> dict[str, int]:
-    """Return the defaults that the profile changes."""
+def choose_defaults(given: Mapping[str, Any]) -> dict[str, Value]:
+    """Return the defaults that `SETTINGS` change."""
     if (divisor := read_divisor(given)) is None:
         return {}
     timeouts = divide_timeouts(RELEASES.timeouts | _HARNESS_WAITS_MS, divisor)
-    return timeouts | {name: max(timeouts[name], ms) for name, ms in _MINIMUM_MS.items()}
+    timeouts |= {name: max(timeouts[name], ms) for name, ms in _MINIMUM_MS.items()}
+    return {**timeouts, **(REAL_DEFAULTS if has_real_defaults(given) else {})}
 
 
 def get_request_timeout_ms(config: Mapping[str, Any]) -> int:

@@ -37,19 +37,46 @@ class Handoff:
         self._liveness = liveness
         self._longest_ns = int(env.config["gc.grace.ms"]) * 1_000_000
         self._per_second = int(env.config["hinted.handoff.per.second"])
+        self._interval_s = int(env.config.get("hinted.handoff.interval.ms", 0)) / 1000
         self._next_s = 0.0
         self._wake = asyncio.Event()
         liveness.on_alive(lambda peer: self._wake.set())
         membership.on_change(self._wake.set)
 
     async def run(self) -> None:
+        await (self._run_in_rounds() if self._interval_s else self._run_eagerly())
+
+    async def _run_in_rounds(self) -> None:
+        closed: set[int] = set()
+        while True:
+            await asyncio.sleep(self._interval_s)
+            due, closed = closed, {n for n, hint in self._storage.hints.items() if self._can_leave(hint)}
+            for number, hint in list(self._storage.hints.items()):
+                if number in due:
+                    await asyncio.sleep(max(0.0, self._next_s - asyncio.get_running_loop().time()))
+                    await self._hand_off(number, hint)
+
+    def _can_leave(self, hint: Hint) -> bool:
+        """Return False while the hint's target still owns its key, but is down."""
+        owners = self._membership.placement.get_write_replicas(hint.key)
+        return hint.target not in owners or self._liveness.is_alive(hint.target) or self._is_leaving
+
+    @property
+    def _is_leaving(self) -> bool:
+        state = self._membership.state
+        return bool(state.epoch) and state.get_node_status(self._env.name) in ("leaving", "left")
+
+    async def _hand_off(self, number: int, hint: Hint) -> None:
+        if self._is_hint_expired(hint):
+            HintExpired(hint.target, hint.key).emit(self._env)
+            await self._storage.drop_hint(number)
+        elif await self._try_deliver_hint(number, hint) or await self._try_transfer_hint(hint):
+            await self._storage.drop_hint(number)
+
+    async def _run_eagerly(self) -> None:
         while True:
             for number, hint in list(self._storage.hints.items()):
-                if self._is_hint_expired(hint):
-                    HintExpired(hint.target, hint.key).emit(self._env)
-                    await self._storage.drop_hint(number)
-                elif await self._try_deliver_hint(number, hint) or await self._try_transfer_hint(hint):
-                    await self._storage.drop_hint(number)
+                await self._hand_off(number, hint)
             self._wake.clear()
             try:
                 async with asyncio.timeout(self._seconds_between_delivery_rounds):
@@ -104,9 +131,7 @@ class Handoff:
         on success.
         """
         state = self._membership.state
-        if not state.epoch or state.get_node_status(self._env.name) not in ("leaving", "left"):
-            return False
-        if "decommission-drops-hints" in self._env.bugs:
+        if not self._is_leaving or "decommission-drops-hints" in self._env.bugs:
             return False
         for node in state.members_after_current_change:
             if node == hint.target or not self._liveness.is_alive(node):

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ...harness.api.real_defaults import DEFAULTS
 from ...harness.api.settings import Scope, Setting, Value
 
 store = Scope("store")
@@ -14,6 +15,7 @@ MAX_WEIGHT = 64
 LEVELS = ("ANY", "ONE", "QUORUM", "ALL", "LOCAL_ONE", "LOCAL_QUORUM", "EACH_QUORUM")
 
 SETTINGS: tuple[Setting, ...] = (
+    DEFAULTS,
     store("replication.factor", 3, "N: number of replicas of each key", minimum=1),
     store(
         "replication.datacenters",
@@ -101,6 +103,13 @@ SETTINGS: tuple[Setting, ...] = (
         "hint.window.persistent",
         False,
         "Also stop storing hints for a node if its oldest hint is older than max.hint.window.ms",
+    ),
+    store(
+        "hinted.handoff.interval.ms",
+        0,
+        "Interval of the rounds of hint delivery, as in Cassandra: one round closes the hints for a node "
+        "that is up, and the next sends them. 0 sends them at once",
+        minimum=0,
     ),
     store(
         "hinted.handoff.per.second",
@@ -262,6 +271,15 @@ PROFILES: Mapping[str, Mapping[str, Value]] = {
         "client.requests.per.node": 5,
     },
 }
+REAL_DEFAULTS: Mapping[str, Value] = {
+    **PROFILES["cassandra"],
+    # `Gossiper.intervalInMillis`, and `phi_convict_threshold`.
+    "gossip.interval.ms": 1_000,
+    "phi.convict.threshold": 8.0,
+    # `HintsService.startDispatch` and `HintsDispatchTrigger`.
+    "hinted.handoff.interval.ms": 10_000,
+}
+"""The values of `defaults=real`: Cassandra's rules, and also its times."""
 
 
 def parse_node_weights(text: str) -> dict[str, float]:

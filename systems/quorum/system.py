@@ -12,6 +12,7 @@ from ...harness.api.events import ProtocolViolation, find_event_classes_in_modul
 from ...harness.api.expiry import Expiry
 from ...harness.api.node import NodeEvent, NodeProgram
 from ...harness.api.permitted_anomalies import Cost, Strain
+from ...harness.api.real_defaults import has_real_defaults
 from ...harness.api.settings import Setting, Value
 from ...harness.api.system import Change, ClusterView, System
 from ...harness.api.topology import NodeInfo, Topology
@@ -22,7 +23,7 @@ from .expiries import list_expiries
 from .guarantee import describe_guarantee
 from .permitted_anomalies import list_permitted_anomalies
 from .ring import get_range_of_key
-from .settings import PROFILES, SETTINGS
+from .settings import PROFILES, REAL_DEFAULTS, SETTINGS
 from .situations import REACHED_BY, REACHED_WITH, SITUATIONS, count_situations
 from .steps import STEPS
 from .validation import sum_datacenter_replicas, validate_settings
@@ -73,7 +74,8 @@ class QuorumSystem(System):
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         total = sum_datacenter_replicas(str(given.get("replication.datacenters", "")))
-        return {"replication.factor": total} if total else {}
+        real = REAL_DEFAULTS if has_real_defaults(given) else {}
+        return {**real, "replication.factor": total} if total else real
 
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         if config["conflict"] == "raft":

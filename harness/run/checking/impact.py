@@ -9,6 +9,8 @@ from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
 from ...api.history.history import History
 from ...api.impact import END_TO_END, MAX_MEASURES, Impact, Latency
+from ...api.profiles import merge_profile_with_user_settings
+from ...api.real_defaults import compare_defaults
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.system import System
@@ -28,6 +30,7 @@ def measure_impact(
 ) -> Impact:
     workload = registry.load("workloads", spec.workload)
     config = fill_default_settings(workload, fill_default_settings(system, spec.config))
+    given = merge_profile_with_user_settings(spec.profile, spec.settings, spec.system, system)
     service = measure_run(history, context)
     # A final phase may also write, and a write that it aborts leaves `read_back_ns` unset.
     is_read_back = phases.read_back_ns is not None or (
@@ -48,4 +51,5 @@ def measure_impact(
         measures=tuple(own[:MAX_MEASURES]),
         simulated=registry.is_simulated(spec.backend),
         timeouts=dict(system.list_short_timeouts(config, workload.get_required_capabilities(config))),
+        defaults=compare_defaults(system, given, config),
     )

@@ -1,0 +1,37 @@
+"""The setting `defaults`, with which a system that stands for a product takes that product's defaults.
+
+Such a system declares the setting, and returns its table of real values from `get_dependent_defaults`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from .settings import Scope, Value
+from .system import System
+
+REAL = "real"
+DEFAULTS = Scope("harness")(
+    "defaults",
+    "short",
+    "short: chaos's own defaults, whose short timeouts find bugs sooner. real: those of Apache Kafka or "
+    "Cassandra, for every setting that affects an outage or a latency.",
+    choices=("short", REAL),
+)
+OPTION = f"--set {DEFAULTS.name}={REAL}"
+
+
+def has_real_defaults(given: Mapping[str, Any]) -> bool:
+    return DEFAULTS.parse(given.get(DEFAULTS.name, DEFAULTS.default)) == REAL
+
+
+def compare_defaults(
+    system: System, given: Mapping[str, Any], config: Mapping[str, Any]
+) -> dict[str, tuple[Value, Value]]:
+    """Return the settings that `OPTION` would change, each with its value in `config` and the real one."""
+    if DEFAULTS not in system.settings:
+        return {}
+    real = system.get_dependent_defaults({**given, DEFAULTS.name: REAL})
+    names = (each.name for each in system.settings if each.name in real and each.name not in given)
+    return {name: (config[name], real[name]) for name in names if config[name] != real[name]}

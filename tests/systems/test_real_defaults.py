@@ -1,0 +1,61 @@
+"""The setting `defaults`, and the list of the settings that it would change."""
+
+import pytest
+
+from chaos_harness.harness.api.real_defaults import compare_defaults
+from chaos_harness.harness.api.results import Verdict
+from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.planning.plan import resolve_plan
+
+REAL = {"defaults": "real"}
+WORKLOADS = {"broker": "produce", "kafka": "produce", "quorum": "register"}
+
+
+def resolve(system, settings):
+    backend = "local" if system == "kafka" else "sim"
+    plan = resolve_plan(Spec(system=system, workload=WORKLOADS[system], backend=backend, settings=settings))
+    return plan.spec.config, compare_defaults(plan.system, settings, plan.spec.config)
+
+
+@pytest.mark.parametrize(
+    ("system", "some"),
+    [
+        ("broker", {"request.timeout.ms": (3_000, 30_000), "linger.ms": (0, 5)}),
+        ("kafka", {"broker.session.timeout.ms": (3_000, 9_000), "metadata.max.age.ms": (60_000, 300_000)}),
+        ("quorum", {"gossip.interval.ms": (250, 1_000), "conflict": ("abd", "lww")}),
+    ],
+)
+def test_the_listed_settings_are_those_that_the_option_changes(system, some):
+    (short, listed), (real, left) = resolve(system, {}), resolve(system, REAL)
+    assert some.items() <= listed.items() and not left
+    changed = {name: (value, real[name]) for name, value in short.items() if value != real[name]}
+    waits = {f"{name}.timeout.ms" for name in ("op", "stall", "recovery", "final", "membership")}
+    assert listed == {name: values for name, values in changed.items() if name not in {*waits, *REAL}}
+
+
+def test_a_given_value_stays_and_is_not_listed():
+    assert "linger.ms" not in resolve("broker", {"linger.ms": 1})[1]
+    assert resolve("broker", REAL | {"linger.ms": 1})[0]["linger.ms"] == 1
+
+
+def test_kafkas_timeouts_alone_leave_the_other_settings():
+    listed = resolve("broker", {"timeout.profile": "kafka"})[1]
+    assert "linger.ms" in listed and "request.timeout.ms" not in listed
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("interval_ms", "low_s", "high_s"), [(0, 0, 2), (10_000, 10, 22)])
+def test_hints_wait_for_the_second_round_after_their_target_returns(interval_ms, low_s, high_s):
+    spec = Spec(
+        system="quorum",
+        workload="convergence",
+        rate=10,
+        time_limit_ms=4_000,
+        schedule=Schedule(faults=(Fault(at_ms=500, kind="kill", selector="n1", duration_ms=3_400),)),
+        settings=REAL | {"hinted.handoff.interval.ms": interval_ms, "delete.ops.per.key": 2},
+    )
+    result = execute_spec(spec, root=None).result
+    assert result.verdict is Verdict.VALID
+    assert low_s < {each.name: each.value for each in result.impact.measures}["time to converge"] < high_s
