@@ -321,6 +321,10 @@ class Installation:
         """Create the files that the nodes need, before any node starts. Raises `UserError` on failure."""
         return
 
+    def describe_commands(self) -> Iterable[str]:
+        """Return notes on how the nodes' commands were understood, which may explain a failed start."""
+        return ()
+
     async def clear(self, cluster: Cluster, config: Mapping[str, Any]) -> None:
         """Remove resources that would outlive the run. Called after the nodes have stopped, even if the
         run failed to start.

@@ -219,7 +219,7 @@ def _describe_adapter(plan: Plan) -> Iterator[tuple[str, str]]:
             yield host, f"{key}: {shlex.join(map(mask_secrets_in_text, each.words))}"
     if driver := plan.spec.driver or (system.adapter.get("driver") if system.embedded else system.driver):
         yield "driver", shlex.join(map(mask_secrets_in_text, resolve_command(driver)))
-    for note in (*system.describe_copies(), *describe_unused_settings(plan.spec.system, plan.spec.driver)):
+    for note in (*system.describe_commands(), *describe_unused_settings(plan.spec.system, plan.spec.driver)):
         yield "note", note
 
 

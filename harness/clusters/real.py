@@ -380,7 +380,10 @@ class RealCluster(Generic[Node]):
         if node.running:
             state += f" at {node.address}:{node.ports['']} after {self._ready_s:g} s"
             why = why or "; raise --set ready.timeout.ms if it needs longer"
-        return StartError(f"{node} did not start ({state}{why}); the end of {node.log}:\n{log}", log=node.log)
+        notes = "".join(f"\nnote: {each}" for each in self._system.describe_commands())
+        return StartError(
+            f"{node} did not start ({state}{why}); the end of {node.log}:\n{log}{notes}", log=node.log
+        )
 
     async def _start_node(self, name: str) -> None:
         node = self._nodes[name]

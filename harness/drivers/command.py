@@ -12,10 +12,11 @@ from pathlib import Path
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..files.commands import (
-    copy_file,
+    copy_files,
     expand_variables,
     is_file,
     is_shell_script,
+    list_copied_files,
     locate_files,
     name_copy,
     split_words,
@@ -69,7 +70,7 @@ def list_copies(command: str) -> list[tuple[Path, str]]:
 def prepare_command(command: str, directory: Path) -> list[str]:
     """Copy the files of an anchored command into `directory`, and return the words to execute."""
     for folder, name in list_copies(command):
-        copy_file(folder, name, directory)
+        copy_files(folder, list_copied_files(folder, name), directory)
     return [
         str(directory / name_copy(found["name"])) if (found := _COPY.fullmatch(word)) else word
         for word in resolve_command(command)

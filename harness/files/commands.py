@@ -10,15 +10,16 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
 from ..api.errors import UserError
 from ..api.masking import REFERENCE, register_variable
 
 _WORD = re.compile(r"""(?:[^ \t\r\n'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+""", re.DOTALL)
-# Arguments such as `a=1&b=2`, `user=a;` and Redis's `>password` are no shell syntax.
-_OPERATOR = re.compile(r"""[<>|&]+|[\d&>]>.*|[<>](?:&\d|[^<>]*[./][^<>]*)|[^='"\\]*;|[^'"\\]*(?:\$\(|`).*""")
+_OPERATOR = re.compile(r"[<>|&;]+|\d>>?|\d?[<>]&\d")
+# Such a word may be an argument, like Redis's `>pass.word`. `a=1&b=2` and `user=a;` are not even suspect.
+_ATTACHED_OPERATOR = re.compile(r"[\d&>]>.+|[<>][^<>]*[./][^<>]*|[^=\s]+;|\S*(?:\$\(|`)\S*")
 _SHELL_WORD = re.compile(r"cd|exec|export|source|ulimit|\.|[A-Za-z_]\w*=.*")
 _SCRIPT_OPTION = re.compile(r"(?:^|[ /])(?:ba|da|a|k|z)?sh(?: [-+]\w*[oO] \w+| --?[\w-]+)* -\w*c\w*$")
 _INTERPRETER = re.compile(
@@ -32,6 +33,9 @@ _CODE_SUFFIX = re.compile(
 )
 _BUILD_FILES = frozenset({"Cargo.toml", "pom.xml", "build.gradle", "pyproject.toml", "Makefile"})
 _INCLUDE = re.compile(r"""(?im)^\W*(?:include|import)\w*[ \t:="']+([\w./-]+)""")
+_FILE_NAME = re.compile(r"[\w.@+/-]+")
+_QUOTED = re.compile(r"""["']([^"'\n\0]+)["']""")
+_IMPORT = re.compile(r"(?m)^\s*(?:import|from \S+ import|require\w*|use|source|\.) |\brequire\(|__file__")
 MAX_CONFIG_BYTES = 1 << 20
 
 
@@ -56,6 +60,15 @@ def split_words(command: str, *, has_program: bool = True) -> list[str]:
         elif has_program and typed.startswith("~/"):
             words[at] = f"${{HOME}}{words[at][1:]}"
     return [word for word in words if word != "\n"]  # what remains of a backslash at the end of a line
+
+
+def find_attached_operators(words: Sequence[str]) -> list[int]:
+    """Return the positions of the arguments that a shell might have taken for its own syntax."""
+    return [
+        at
+        for at, word in enumerate(words)
+        if _ATTACHED_OPERATOR.fullmatch(word) and not is_shell_script(words, at)
+    ]
 
 
 def is_shell_script(words: Sequence[str], at: int) -> bool:
@@ -105,9 +118,8 @@ def locate_files(
             located.append(word)
             awaits_script &= word not in ("-m", "--") and not _CODE_SUFFIX.fullmatch(path.suffix)
         else:
-            is_script = (
-                awaits_script and at == program + 1 and not is_file(folder / Path(words[program]).name)
-            )
+            # A server may have the name of an interpreter. A script that imports nothing works as a copy.
+            is_script = awaits_script and at == program + 1 and bool(_IMPORT.search(_read_text(path)))
             may_run = (awaits_script or not sets_up) and not _OUTPUT_OPTION.fullmatch(words[at - 1])
             is_run = at in (0, program) or is_script or (may_run and _is_code(path))
             located.append(str(path) if is_run else place_copy(word))
@@ -130,25 +142,34 @@ def name_copy(word: str) -> Path:
     return Path(*("_parent" if part == ".." else part for part in Path(os.path.normpath(word)).parts))
 
 
-def list_copied_files(folder: Path, word: str) -> list[str]:
-    """Return a file in `folder` and the files that it includes, which must lie beside its copy too."""
+def _read_text(path: Path) -> str:
+    """Return the text of a script or a configuration, or nothing for a large or binary file."""
+    if not os.access(path, os.R_OK) or path.stat().st_size > MAX_CONFIG_BYTES:
+        return ""
+    text = path.read_text(errors="replace")
+    return "" if "\0" in text else text
+
+
+def list_copied_files(folder: Path, word: str, *, only_included: bool = False) -> list[str]:
+    """Return a file in `folder` and the files that its text names, which must lie beside its copy too."""
     names = [os.path.normpath(word)]
     for name in names:
-        if os.access(folder / name, os.R_OK) and (folder / name).stat().st_size <= MAX_CONFIG_BYTES:
-            for each in _INCLUDE.findall((folder / name).read_text(errors="replace")):
-                other = os.path.normpath(Path(name).parent / each)
-                if other not in names and not Path(other).is_absolute() and is_file(folder / other):
-                    names.append(other)
+        text = _read_text(folder / name)
+        patterns = [_INCLUDE] if only_included else [_INCLUDE, _FILE_NAME, _QUOTED]
+        for each in dict.fromkeys(found for pattern in patterns for found in pattern.findall(text)):
+            other = os.path.normpath(Path(name).parent / each)
+            if other not in names and not Path(other).is_absolute() and is_file(folder / other):
+                names.append(other)
     return names
 
 
-def copy_file(folder: Path, word: str, directory: Path) -> None:
-    """Copy a file from `folder` to `directory`, unless an earlier start has done so. Raises `UserError`."""
-    try:
-        for name in list_copied_files(folder, word):
+def copy_files(folder: Path, names: Iterable[str], directory: Path) -> None:
+    """Copy files from `folder` to `directory`, unless an earlier start has done so. Raises `UserError`."""
+    for name in names:
+        try:
             if not os.path.lexists(target := directory / name_copy(name)):
                 target.parent.mkdir(parents=True, exist_ok=True)
                 # A fault may kill this process at any time.
                 Path(shutil.copy(folder / name, f"{target}.partial")).rename(target)
-    except OSError as error:
-        raise UserError(f"cannot copy {folder / word}: {error.strerror}") from None
+        except OSError as error:
+            raise UserError(f"cannot copy {folder / name}: {error.strerror}") from None

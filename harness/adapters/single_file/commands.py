@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ...api.errors import UserError
 from ...api.node_process import NodeFile
-from ...files.commands import is_shell_script, locate_files, name_copy, split_words
+from ...files.commands import is_shell_script, list_copied_files, locate_files, name_copy, split_words
 from .adapter import Adapter, fill_command_placeholders, to_adapter_error
 from .copies import COPIES, give_copy
 from .node_info import StartingNode
@@ -23,8 +23,8 @@ READY_COMMAND = "ready_command"
 
 class Command(NamedTuple):
     words: list[str]
-    copies: dict[str, Path]
-    """The files beside the adapter that the command names, each with the directory of its copy."""
+    copies: list[tuple[str, Path]]
+    """The files beside the adapter that the command needs, each with the directory of its copy."""
 
 
 def prepare_command(
@@ -38,7 +38,7 @@ def prepare_command(
     if adapter.uses_containers:
         return list(words)
     command = resolve_command(adapter, node, key, words, Path(file.events).with_name(COPIES))
-    for name, directory in command.copies.items():
+    for name, directory in command.copies:
         give_copy(file, adapter.folder, name, directory)
     return command.words
 
@@ -56,16 +56,24 @@ def resolve_command(
 
     A copy may be the server's store, which disk faults must reach, so it goes into the data directory. A
     command that names that directory may need it empty or copy into it, and gets its copies `aside`.
+    So does a configuration that names other files: in the data directory, a copy of the user's `dump.rdb`
+    would become the node's data.
     """
     data = Path(node.data)
     told = (*words, *expand_environment(adapter, node).values())
     names_data = any(node.data in word or word in (".", "./") for word in told)
-    copies = {}
+    copies: list[tuple[str, Path]] = []
 
     def place_copy(word: str) -> str:
         earlier = (each for each in (data, aside) if os.path.lexists(each / name_copy(word)))
-        copies[word] = next(earlier, aside if names_data else data)
-        return str(copies[word] / name_copy(word))
+        named = list_copied_files(adapter.folder, word)
+        included = list_copied_files(adapter.folder, word, only_included=True)
+        directory = next(earlier, aside if names_data or len(named) > len(included) else data)
+        copies.extend((name, directory) for name in (included if directory == data else named))
+        if directory == aside and not names_data:
+            # Some servers look for an included file in their working directory.
+            copies.extend((name, data) for name in included[1:])
+        return str(directory / name_copy(word))
 
     files = expand_config_files(adapter, node)
     words = [own if (own := f"{node.data}/{word}") in files else word for word in words]

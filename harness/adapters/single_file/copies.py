@@ -9,20 +9,19 @@ from pathlib import Path
 
 from ...api.masking import has_file_secrets
 from ...api.node_process import NodeFile
-from ...files.commands import MAX_CONFIG_BYTES, copy_file, list_copied_files, name_copy
+from ...files.commands import MAX_CONFIG_BYTES, copy_files, name_copy
 
 COPIES = "files"
 """The directory, beside a node's data directory, for the copies that do not belong into that."""
 INDEX = "copies.jsonl"
 
 
-def give_copy(file: NodeFile, folder: Path, word: str, directory: Path) -> None:
+def give_copy(file: NodeFile, folder: Path, name: str, directory: Path) -> None:
     """Copy a file from `folder` to one of the node's directories, and note its origin."""
     with Path(file.events).with_name(INDEX).open("a") as index:
-        for name in list_copied_files(folder, word):
-            copy = Path("data" if directory == Path(file.data) else COPIES, name_copy(name))
-            index.write(json.dumps([str(folder / name), str(copy)]) + "\n")
-    copy_file(folder, word, directory)
+        copy = Path("data" if directory == Path(file.data) else COPIES, name_copy(name))
+        index.write(json.dumps([str(folder / name), str(copy)]) + "\n")
+    copy_files(folder, [name], directory)
 
 
 def remove_copies(home: Path) -> None:

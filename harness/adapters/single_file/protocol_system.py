@@ -300,7 +300,7 @@ class ProtocolSystem(SingleFileSystem):
             *(f"{each.name} did not work, and went untested: {each.error}" for each in self._missing),
             *self.protocol.describe_doubts(self._used, spec.config, history, anomalies),
             *list_misspellings(self.adapter),
-            *self.describe_copies(),
+            *self.describe_commands(),
             *self._describe_unknown_leader(),
             *iter_abort_hints(anomalies),
             *describe_idle_nodes(self._learned.shards, history),

@@ -33,6 +33,7 @@ from ...api.system_features import RECOVER_AFTER
 from ...api.topology import SERVICE, NodeInfo, Topology, make_client_host_names
 from ...api.wire_protocol import Claim
 from ...drivers.command import LIBRDKAFKA
+from ...files.commands import find_attached_operators
 from ...nodes.faketime import SETTING as FAKETIME
 from ..external_system import POLL_S, ExternalSystem
 from . import containers, deployment, optional_checks, zero_token
@@ -200,10 +201,16 @@ class SingleFileSystem(ExternalSystem):
         for host in (*topology.services, topology.nodes[0]):
             self.commands[host.name] = check_commands(self.adapter, host, topology, config)
 
-    def describe_copies(self) -> Iterator[str]:
-        """Yield a note if the commands name files beside the adapter."""
-        commands = (each for host in self.commands.values() for each in host.values())
-        if names := sorted({name for each in commands for name in each.copies}):
+    def describe_commands(self) -> Iterator[str]:
+        """Yield notes on the files beside the adapter, and on arguments that resemble shell syntax."""
+        commands = [each for host in self.commands.values() for each in host.items()]
+        for key, at in sorted({(key, at) for key, x in commands for at in find_attached_operators(x.words)}):
+            # The word may be a password, so it is not shown.
+            yield (
+                f"argument {at} of `{key}` resembles shell syntax, but the program gets it unchanged: "
+                "if you need a shell, write sh -c '…'"
+            )
+        if names := sorted({name for _, each in commands for name, _ in each.copies}):
             yield (
                 f"each server starts with a copy of your {', '.join(names)}: write {{data}}/NAME for a new "
                 "file, or {adapter_dir}/NAME for the original"
@@ -338,7 +345,7 @@ class SingleFileSystem(ExternalSystem):
             *([zero_token.NOTE] if is_inferred and spec.workload == "lock" else ()),
             *list_misspellings(self.adapter),
             *iter_abort_hints(anomalies),
-            *self.describe_copies(),
+            *self.describe_commands(),
             *self._describe_unknown_leader(),
             *containers.describe_shell_variables(self.adapter),
             *iter_adapter_bug_hints(spec.system, clients, history, anomalies),

@@ -55,7 +55,7 @@ def check_commands(
         if adapter.uses_containers:
             container = configure_container(adapter, trial)
             given = {INIT: container.init_command, "start": container.command}
-            commands = {key: Command(list(words), {}) for key, words in given.items() if words}
+            commands = {key: Command(list(words), []) for key, words in given.items() if words}
         else:
             aside = data.with_name(COPIES)
             commands = {

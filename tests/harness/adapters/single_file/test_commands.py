@@ -11,7 +11,7 @@ from chaos_harness.harness.adapters.single_file.commands import prepare_command
 from chaos_harness.harness.adapters.single_file.copies import remove_copies
 from chaos_harness.harness.adapters.single_file.node_info import StartingNode
 from chaos_harness.harness.drivers import command as drivers
-from chaos_harness.harness.files.commands import locate_files, split_words
+from chaos_harness.harness.files.commands import find_attached_operators, locate_files, split_words
 
 FILES = {
     "a.conf": "include b.conf\n",
@@ -19,6 +19,9 @@ FILES = {
     "a.sh": 'echo new >> "$1"\n',
     "b.sh": "b\n",
     "db": "mine\n",
+    "main": "import neighbour\n",
+    "c.json": '{"store": "db", "schema": "my schema"}\ninclude b.conf\n',
+    "my schema": "schema\n",
 }
 
 
@@ -91,7 +94,7 @@ def test_driver_works_on_copies(project, tmp_path):
 
 @pytest.mark.parametrize(
     "command",
-    ["a > b", "a >b.log", "a 2>&1", "a && b", "a; b", "a | b", "a &", "a $(b)", "cd a", "exec a", "TZ=UTC a"],
+    ["a > b", "a 2> b", "a 2>&1", "a && b", "a ; b", "a | b", "a &", "cd a", "exec a", "TZ=UTC a"],
 )
 def test_shell_syntax_is_rejected_with_a_command_that_works(command):
     with pytest.raises(UserError, match="sh -c") as caught:
@@ -104,6 +107,20 @@ def test_shell_syntax_is_rejected_with_a_command_that_works(command):
 )
 def test_argument_that_resembles_shell_syntax_is_kept(word):
     assert split_words(f"a {word}") == ["a", word.strip("'")]
+    assert not find_attached_operators(["a", word.strip("'")])
+
+
+@pytest.mark.parametrize("word", [">made.up.4711", "2>b.log", "b;", "$(b)"])
+def test_attached_operator_is_an_argument_with_a_note(word):
+    assert find_attached_operators(split_words(f"a {word}")) == [1]
+    assert not find_attached_operators(["sh", "-c", word])
+
+
+def test_configuration_keeps_its_neighbours_but_they_do_not_become_the_data(run, tmp_path):
+    assert (
+        run("true", "sh -c 'cd $(dirname $0); cat db my?schema; echo new >> db' c.json") == "mine\nschema\n"
+    )
+    assert [each.name for each in (tmp_path / "n1/data").iterdir()] == ["b.conf"]
 
 
 @pytest.mark.parametrize("start", ["echo ${ODD_VALUE}", "sh -c 'echo ${ODD_VALUE}'"])
@@ -131,7 +148,10 @@ def test_variable_that_would_not_expand(run, word, error):
         ("cargo run -- init a.sh", True, True),
         ("timeout 9 rm a.sh", True, True),
         ("env A=1 timeout 9 ./a.sh", True, False),
-        ("python3 db", False, False),
+        ("python3 main", False, False),
+        ("bin/node db", False, True),
+        ("node db", False, True),
+        ("scripts/run db", False, True),
     ],
 )
 def test_only_code_that_runs_stays_in_place(project, command, sets_up, is_copied):
