@@ -1,4 +1,4 @@
-"""Programs written against releases 0.2 to 0.11, and the data that they stored, still work."""
+"""Programs written against releases 0.2 to 0.12, and the data that they stored, still work."""
 
 import os
 import subprocess
@@ -48,13 +48,17 @@ def test_suite_of_programs_of_0_7():
     assert run_checks("0.7", "programs") == ["ok      check_suite_of_programs", "0 of 1 failed"]
 
 
-@pytest.mark.parametrize(("release", "checks"), [("0.8", 1), ("0.9", 1), ("0.10", 5), ("0.11", 4)])
+@pytest.mark.parametrize(
+    ("release", "checks"), [("0.8", 1), ("0.9", 1), ("0.10", 5), ("0.11", 4), ("0.12", 3)]
+)
 def test_stored_data(release, checks):
     assert run_checks(release, "stored")[-1] == f"0 of {checks} failed"
 
 
 @pytest.mark.campaign
-@pytest.mark.parametrize(("release", "checks"), [("0.8", 6), ("0.9", 7), ("0.10", 13), ("0.11", 11)])
+@pytest.mark.parametrize(
+    ("release", "checks"), [("0.8", 6), ("0.9", 7), ("0.10", 13), ("0.11", 11), ("0.12", 12)]
+)
 def test_programs(release, checks):
     assert run_checks(release)[-1] == f"0 of {checks} failed"
 
