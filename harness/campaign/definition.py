@@ -32,7 +32,7 @@ from ..run.stored import store
 
 ISOLATION = "elle.consistency-model"
 
-AtLeastOne = Annotated[int, msgspec.Meta(ge=1)]
+AtLeastOne = Annotated[int, msgspec.Meta(ge=1, le=10**18)]
 
 
 class Test(Spec, frozen=True, kw_only=True):

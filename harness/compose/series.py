@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import math
 import shlex
 from collections.abc import Mapping
 from typing import Any, TypeVar
@@ -16,6 +17,7 @@ from ..api.fault_kind import fault_kinds, get_fault_kind
 from ..api.schedule import Schedule
 from ..api.settings import ANY
 from ..api.spec import Spec
+from ..campaign.sweep.matrix import check_size
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.planning.nemesis_names import normalize_nemesis_names
 from ..run.planning.nemesis_selection import parse_nemesis_names
@@ -135,6 +137,7 @@ class Series:
             if name not in known:
                 raise make_unknown_name_error("variable of the Compose files for --vary", name, known)
             values[name] = choices
+        check_size("--vary", math.prod(map(len, values.values())))
         rows = [dict(zip(values, row, strict=True)) for row in itertools.product(*values.values()) if row]
         return {
             ", ".join(f"{name}={value}" for name, value in row.items()): {

@@ -8,7 +8,6 @@ rerun to report how often it recurs.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import zip_longest
 from pathlib import Path
 
 import msgspec
@@ -413,9 +412,8 @@ def select_tests_for_shard(tests: tuple[Test, ...], index: int, count: int) -> t
 
 
 def _interleave_runs_of_tests(tests: tuple[Test, ...]) -> Iterator[tuple[Test, Spec]]:
-    columns = [[(test, test.to_run_spec(test.seed + n)) for n in range(test.seeds)] for test in tests]
-    for row in zip_longest(*columns):
-        yield from (asked for asked in row if asked is not None)
+    for number in range(max((test.seeds for test in tests), default=0)):
+        yield from ((test, test.to_run_spec(test.seed + number)) for test in tests if number < test.seeds)
 
 
 def describe_unmet(decision: Decision, scope: str) -> tuple[str, str] | None:

@@ -117,8 +117,8 @@ def run_sweep(
     matrix = _created.pop(folder, None) or read_stored_sweep_definition(folder)
     table = Table(folder)
     done = table.get_identifiers_of_finished_runs()
-    left = [(place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done]
-    progress = Progress(len(done), len(done) + len(left), len(done))
+    left = ((place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done)
+    progress = Progress(len(done), len(matrix.rows) * len(matrix.nemeses) * matrix.seeds, len(done))
     backends = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed).backend for row in matrix.rows}
     keeper = RunDirectoryPruner(table, {row for row, on in backends.items() if not registry.is_simulated(on)})
     engine = Engine(

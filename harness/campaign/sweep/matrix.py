@@ -5,6 +5,8 @@ command-line options.
 from __future__ import annotations
 
 import itertools
+import math
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from importlib import resources
 from pathlib import Path
@@ -28,6 +30,9 @@ from ..expect import parse_expected_anomalies
 FORMAT_VERSION = 1
 SHIPPED = "chaos_harness.harness.campaign.sweep.matrices"
 STUDIES = Path(__file__).with_name("studies")
+MAX_CELLS = 10_000
+MAX_RUNS = 1_000_000
+"""The limits of one sweep, which validates every cell before it starts, and keeps all results in memory."""
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
@@ -108,13 +113,27 @@ def iter_run_specs_of_sweep(matrix: Matrix) -> Iterator[tuple[RunCoordinates, Sp
                 )
 
 
+def check_size(where: str, cells: int, seeds: int = 1) -> None:
+    """Raise `UserError` if a sweep has too many cells or runs."""
+    if cells > MAX_CELLS:
+        raise UserError(
+            f"{where}: {cells:,} combinations exceed a sweep's limit of {MAX_CELLS:,}: "
+            "compare fewer values or nemeses at once"
+        )
+    if cells * seeds > MAX_RUNS:
+        raise UserError(
+            f"{where}: {cells * seeds:,} runs exceed a sweep's limit of {MAX_RUNS:,}: "
+            f"use at most {MAX_RUNS // cells:,} seeds"
+        )
+
+
 def validate_matrix(matrix: Matrix) -> None:
     """Raise `UserError` if any run of the matrix would be invalid."""
     if not matrix.rows or not matrix.nemeses:
         raise UserError(f"matrix '{matrix.name}': it has no {'rows' if matrix.nemeses else 'nemeses'}")
-    names = [row.name for row in matrix.rows]
-    for name in names:
-        if names.count(name) > 1:
+    check_size(f"matrix '{matrix.name}'", len(matrix.rows) * len(matrix.nemeses), matrix.seeds)
+    for name, count in Counter(row.name for row in matrix.rows).items():
+        if count > 1:
             raise UserError(
                 f"matrix '{matrix.name}': two rows are called '{name}': "
                 "give each row (configuration) a unique name"
@@ -255,6 +274,7 @@ def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
     """Return one row per combination of the given setting values, or a single default row if there are
     none. The value `default` leaves a setting unset.
     """
+    check_size("--vary", math.prod(map(len, vary.values())))
     keys = list(vary)
     return tuple(
         Row(
