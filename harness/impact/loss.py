@@ -5,16 +5,39 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
 from ..api import registry
 from ..api.anomalies import SYMPTOM_OF, Cause, get_anomaly_definition
+from ..api.failures import ACCEPT_AS, SIGNATURE
 from ..api.history.history import History
 from ..api.impact import Impact, Loss, LostWrites
-from ..api.results import Result, Verdict
+from ..api.results import Anomaly, Result, Verdict
 from .spans import SECOND, Spans, to_seconds
 from .traffic import KINDS, WRITE
 
 MAX_GAP_WRITES = 10
 """Two lost writes belong together if a second, or the time of this many writes, lies between them at most."""
+
+
+def add_loss(
+    impact: Impact,
+    history: History,
+    results: Sequence[Result],
+    *,
+    is_read_back: bool = True,
+    kinds: Mapping[str, str] = KINDS,
+) -> Impact:
+    """Return `impact` with the loss, or with the reason why it was not measured."""
+    loss = measure_loss(history, results, impact, is_read_back=is_read_back, kinds=kinds)
+    if isinstance(loss, str):
+        return replace(impact, unmeasured={"loss": loss, **impact.unmeasured})
+    return replace(impact, loss=loss)
+
+
+def is_accepted(anomaly: Anomaly) -> bool:
+    """Return True if the anomaly is allowed only because the user accepts it."""
+    return anomaly.allowed and bool(anomaly.flaw or {ACCEPT_AS, SIGNATURE} & anomaly.data.keys())
 
 
 def measure_loss(
@@ -103,7 +126,8 @@ def _find_doubt(results: Sequence[Result], *, is_read_back: bool) -> str:
     is_counted = any("acknowledged" in result.measures for result in able)
     for anomaly in (anomaly for result in able for anomaly in result.anomalies):
         is_loss = get_anomaly_definition(anomaly.name).loss and anomaly.name not in SYMPTOM_OF
-        if is_loss or anomaly.name == "unseen" or not (is_counted or anomaly.allowed):
+        is_permitted = anomaly.allowed and not is_accepted(anomaly)
+        if is_loss or anomaly.name == "unseen" or not (is_counted or is_permitted):
             return f"{anomaly.name} does not show how many writes were lost, if any"
     if not is_read_back:
         return "the final reads did not finish"

@@ -14,7 +14,7 @@ from ...api.real_defaults import compare_defaults
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.system import System
-from ...impact.loss import measure_loss
+from ...impact.loss import add_loss, is_accepted
 from ...impact.service import get_kinds, measure_run
 from ..recording import READS_SKIPPED, Phases
 from .verdict import RunResult
@@ -33,11 +33,10 @@ def measure_impact(
     given = merge_profile_with_user_settings(spec.profile, spec.settings, spec.system, system)
     service = measure_run(history, context)
     # A final phase may also write, and a write that it aborts leaves `read_back_ns` unset.
-    is_read_back = phases.read_back_ns is not None or (
-        result.verdict is Verdict.VALID and not result.unread_because
-    )
-    is_read_back &= all(problem.code != READS_SKIPPED for problem in result.problems)
-    loss = measure_loss(history, result.results, service, is_read_back=is_read_back, kinds=get_kinds(context))
+    has_accepted = any(is_accepted(anomaly) for each in result.results for anomaly in each.anomalies)
+    is_read_back = phases.read_back_ns is not None or (result.verdict is Verdict.VALID and not has_accepted)
+    is_read_back &= not result.unread_because and all(each.code != READS_SKIPPED for each in result.problems)
+    service = add_loss(service, history, result.results, is_read_back=is_read_back, kinds=get_kinds(context))
     # Only the checker of an application knows which output belongs to which input.
     whole = [
         msgspec.convert(r.measures[END_TO_END], Latency) for r in result.results if END_TO_END in r.measures
@@ -45,8 +44,6 @@ def measure_impact(
     own = workload.measure(history, msgspec.structs.replace(context, config=config), result.results)
     return msgspec.structs.replace(
         service,
-        loss=None if isinstance(loss, str) else loss,
-        unmeasured={"loss": loss, **service.unmeasured} if isinstance(loss, str) else service.unmeasured,
         latencies=(*whole, *service.latencies),
         measures=tuple(own[:MAX_MEASURES]),
         simulated=registry.is_simulated(spec.backend),
