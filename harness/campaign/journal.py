@@ -15,6 +15,7 @@ import msgspec
 
 from ..api.errors import UserError
 from ..api.spec import Spec
+from ..files import json_lines
 from ..run.execution.run_secrets import mask_secrets_in_spec
 from ..run.planning.plan import get_chaos_version
 from .runs import RunLine
@@ -95,9 +96,8 @@ class Journal:
         if self._path is None:
             return
         try:
-            self._path.parent.mkdir(parents=True, exist_ok=True)
-            with self._path.open("ab") as file:
-                file.write(msgspec.json.encode(_Line(line.asked, run, mask_secrets_in_spec(spec))) + b"\n")
+            masked = _Line(line.asked, run, mask_secrets_in_spec(spec))
+            json_lines.append_line(self._path, msgspec.json.encode(masked))
         except OSError as error:
             if self._is_named:
                 raise UserError(f"cannot write {self._path}: {error.strerror}") from None
@@ -106,20 +106,16 @@ class Journal:
 
     def _load_from_file(self, path: Path) -> None:
         try:
-            data = path.read_bytes()
-            whole = data[: data.rfind(b"\n") + 1]
-            for line in msgspec.json.Decoder(_Line).decode_lines(whole):
+            lines, torn = json_lines.read_lines(path)
+            for line in msgspec.json.Decoder(_Line).decode_lines(lines):
                 self._lines[line.asked] = line
-            rest = data[len(whole) :]
-            if not rest.startswith(_START[: len(rest)]):
+            if not torn.startswith(_START[: len(torn)]):
                 raise UserError(f"{path} is not a run journal: choose another file")
-            if rest:
-                # The process died while writing the last line.
-                with path.open("r+b") as file:
-                    file.truncate(len(whole))
+            if torn:
+                json_lines.replace_tail(path, len(lines))
         except OSError as error:
             raise UserError(f"cannot read {path}: {error.strerror}") from None
-        except msgspec.MsgspecError as error:
+        except json_lines.DAMAGE as error:
             raise UserError(f"{path} is not a run journal: {error}: choose another file") from None
 
 

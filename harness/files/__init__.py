@@ -1,1 +1,1 @@
-"""File handling that several packages share: text decoding, atomic writes and the user's cache."""
+"""File handling that several packages share: text decoding, atomic writes, journals and the user's cache."""

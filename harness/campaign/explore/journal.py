@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
@@ -11,6 +10,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.spec import Spec
+from ...files import json_lines
 from ...run.stored.reproduction import Reproduction
 from ..journal import hash_run_spec_and_chaos_version
 from ..runs import Finding
@@ -126,14 +126,9 @@ class SearchJournal:
                         "enumerating one: name a new file"
                     )
                 file.seek(0)
-                line = b"\n"
-                for line in file:
-                    with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-                        record = msgspec.json.decode(line, type=type)
-                        if getattr(record, "search", None) in self._hashes:
-                            yield record
-                if not line.endswith(b"\n"):
-                    file.write(b"\n")
+                for record in json_lines.decode_intact(file, type):
+                    if getattr(record, "search", None) in self._hashes:
+                        yield record
         except OSError as error:
             raise UserError(
                 f"cannot write {self._path}: {error.strerror}: choose another directory with --out"
@@ -143,8 +138,7 @@ class SearchJournal:
         if self._path is None:
             return
         try:
-            with self._path.open("ab") as file:
-                file.write(msgspec.json.encode(record) + b"\n")
+            json_lines.append_line(self._path, msgspec.json.encode(record))
         except OSError as error:
             raise UserError(f"cannot write {self._path}: {error.strerror}") from None
 

@@ -19,6 +19,7 @@ from ...api.errors import UserError
 from ...api.formatting import format_count
 from ...api.impact import Impact
 from ...api.versions import parse_series
+from ...files import json_lines
 from ...files.atomic_write import write_atomically
 from ...run.planning.plan import get_chaos_version
 from ..runs import RunLine
@@ -131,17 +132,16 @@ class Table:
 
     def _read_file(self) -> list[dict[str, Any]]:
         try:
-            data = self._path.read_bytes()
+            lines, _ = json_lines.read_lines(self._path)
         except OSError as error:
             raise UserError(f"cannot read {self._path}: {error.strerror}") from None
-        # A killed sweep can leave half a line.
-        self._stored_bytes = data.rfind(b"\n") + 1
+        self._stored_bytes = len(lines)
         rows = []
-        for number, line in enumerate(data[: self._stored_bytes].splitlines(), start=1):
+        for number, line in enumerate(lines.splitlines(), start=1):
             try:
                 row = msgspec.json.decode(line, type=dict[str, Any])
                 msgspec.convert(row.get("impact"), Impact | None)
-            except (msgspec.MsgspecError, UnicodeDecodeError):
+            except json_lines.DAMAGE:
                 row = {}
             if not row.keys() >= set(COLUMNS):
                 raise UserError(f"{self._path}: line {number} is damaged: delete it to repeat that run")
@@ -151,9 +151,7 @@ class Table:
     def _append(self) -> None:
         data = msgspec.json.Encoder().encode_lines(self._rows[self._stored :])
         if self._stored_bytes:
-            with self._path.open("r+b") as file:
-                file.truncate(file.seek(self._stored_bytes))
-                file.write(data)
+            json_lines.replace_tail(self._path, self._stored_bytes, data)
         else:
             write_atomically(self._path, data)
         self._stored_bytes += len(data)

@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from ...api.masking import mask_secrets_in_text
+from ...files import json_lines
 from ..request import Subject
 from ..testing.records import ScenarioRecord
 
@@ -43,18 +44,16 @@ class Journal:
         if any(line.startswith(PROJECT) and line != self._header for line in lines):
             self.remove()
             return []
-        records = []
-        for line in lines:
-            with contextlib.suppress(ValueError, msgspec.MsgspecError):
-                records.append(msgspec.json.decode(line, type=ScenarioRecord))
+        records = json_lines.decode_intact(lines, ScenarioRecord)
         return [each for each in records if each.effective and not (each.finding or each.shortfall)]
 
     def add(self, record: ScenarioRecord) -> None:
         if self._is_void:
             return
-        # The line starts with a line break, in case a kill has cut the previous one short.
-        with contextlib.suppress(OSError), self._path.open("ab") as file:
-            file.write((b"" if file.tell() else self._header) + b"\n" + msgspec.json.encode(record))
+        with contextlib.suppress(OSError):
+            if not (self._path.exists() and self._path.stat().st_size):
+                json_lines.append_line(self._path, self._header)
+            json_lines.append_line(self._path, msgspec.json.encode(record))
 
     def withdraw(self, names: Collection[str]) -> None:
         """Forget that some scenarios have passed."""
