@@ -53,7 +53,7 @@ class RunPacer:
 
     async def run(self) -> None:
         """Run the scenarios. A `UserError` ends the run without a verdict."""
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} must define `run`")
 
     @property
     def executions(self) -> list[Execution]:

@@ -193,11 +193,11 @@ class Planner:
 
     def advance(self, now_s: float) -> Order | None:
         """Return a run that can start now. If there is none and none is running, the planner has ended."""
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} must define `advance`")
 
     def finish(self, order: Order, run: Run, now_s: float) -> None:
         """Record the run of an order. Raises `UserError` if there is nothing to test."""
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} must define `finish`")
 
     def describe_progress(self) -> str:
         return ""

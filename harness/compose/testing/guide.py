@@ -23,7 +23,7 @@ class Guide:
 
     def take(self) -> Sequence[ScheduledFault]:
         """Return the faults of the next round, or none if the run should end."""
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} must define `take`")
 
     def note(self, record: ScenarioRecord) -> None:
         """Receive the result of a round in which nothing has failed so far."""

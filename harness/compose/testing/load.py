@@ -61,11 +61,11 @@ class Load:
 
     async def start(self) -> Baseline:
         """Verify that the project works without faults, and observe it. Raises `UserError`."""
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} must define `start`")
 
     async def exercise(self, current: Round) -> list[ScenarioFinding]:
         """Let a round strike, wait for the project to recover, and return what has failed meanwhile."""
-        raise NotImplementedError
+        raise NotImplementedError(f"{type(self).__name__} must define `exercise`")
 
     async def finish(self, last: Round) -> list[ScenarioFinding]:
         """End the load after the last round has passed, and return what fails then."""
