@@ -6,18 +6,11 @@ from collections.abc import Iterable, Sequence
 from math import log10
 from typing import NamedTuple
 
+from ..harness.api.quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, YEAR_MS
 from ..harness.audit.experiments.limits import Condition, Limit, LimitResult, Probe
 from ..harness.audit.experiments.needs import lacks_rate
 from ..harness.audit.model import Need
-from ..harness.audit.quantities import (
-    DAY_MS,
-    HOUR_MS,
-    MINUTE_MS,
-    SECOND_MS,
-    YEAR_MS,
-    format_duration,
-    format_size,
-)
+from ..harness.audit.quantities import format_duration, format_size
 
 TICKS_MS = (SECOND_MS, MINUTE_MS, HOUR_MS, DAY_MS, 7 * DAY_MS, 30 * DAY_MS, YEAR_MS)
 AXIS_END_MS = 4 * YEAR_MS

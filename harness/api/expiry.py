@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, get_args
 
 import msgspec
 
-from .formatting import DAY_MS
+from .quantities import DAY_MS
 from .settings import Scope, Setting
 
 Party = Literal["replica", "consumer", "producer"]

@@ -1,4 +1,4 @@
-"""Formatting of times, values, name lists and percentages for messages."""
+"""Formatting of times, sizes, values, name lists and percentages for messages."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from .dates import format_date
+from .quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS
 
 NS = 1_000_000_000
-DAY_MS = 86_400_000
-_UNITS_MS: Final = {"day": DAY_MS, "hour": 3_600_000, "minute": 60_000, "second": 1_000}
+DURATION_WORDS: Final = {"day": DAY_MS, "hour": HOUR_MS, "minute": MINUTE_MS, "second": SECOND_MS}
 MAX_VALUE_LENGTH = 60
 MAX_NAMES = 4
 _LOOKS_LIKE_LITERAL: Final = re.compile(r"|null|true|false|-?\d+(?:\.\d+)?", re.ASCII)
@@ -25,11 +25,17 @@ def format_seconds(time_ns: int) -> str:
 
 def format_duration(ms: float) -> str:
     """Format a duration in the largest unit that fits, such as `1 hour` or `7.7 days`."""
-    for unit, size in _UNITS_MS.items():
+    for unit, size in DURATION_WORDS.items():
         if ms >= size:
             number = f"{ms / size:.1f}".removesuffix(".0")
             return f"{number} {unit}{'' if number == '1' else 's'}"
     return f"{ms:g} ms"
+
+
+def format_size(size: int) -> str:
+    if size < 1024:
+        return format_count(size, "byte")
+    return f"{size / 1024:.4g} KiB" if size < 1 << 20 else f"{size / (1 << 20):.4g} MiB"
 
 
 def quote_if_ambiguous(text: str) -> str:

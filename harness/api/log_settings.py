@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .formatting import DAY_MS
+from .quantities import DAY_MS
 from .settings import Scope
 
 FINAL_PROGRESS = Scope("workload")(

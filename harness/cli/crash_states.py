@@ -12,7 +12,7 @@ import click
 import msgspec
 
 from ..api.errors import UserError
-from ..api.formatting import format_count, shorten_path
+from ..api.formatting import format_count, format_size, shorten_path
 from ..api.registry import is_adapter_file_path
 from ..api.spec import Spec
 from ..campaign.crash_states.error_runs import explain_errors
@@ -21,7 +21,6 @@ from ..campaign.crash_states.search import CrashStateSearch, find_obstacle
 from ..campaign.engine import Budget
 from ..campaign.explore.search import Exploration
 from ..campaign.explore.variants import is_durable
-from ..disk.losses import format_size
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state

@@ -13,7 +13,7 @@ from click.core import ParameterSource
 from ...reports.junit import Case
 from ...reports.series_junit import list_cell_cases
 from ..api.errors import StartError, UserError
-from ..api.formatting import shorten_path
+from ..api.formatting import format_duration, shorten_path
 from ..campaign.engine import NOT_STARTED, Budget
 from ..campaign.executors import LOCAL, create_executor
 from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, INVALID, UNKNOWN, VALID
@@ -250,7 +250,7 @@ def run_sweep_with_progress(
 
         def show_progress(so_far: sweeps.Progress, run: RunLine) -> None:
             left = so_far.estimated_remaining_seconds
-            estimate = "" if left is None else f"  about {_format_duration(left)} left"
+            estimate = "" if left is None else f"  about {format_duration(round(left) * 1000)} left"
             progress.draw_progress_line(
                 f"{name}  {so_far.done}/{so_far.total} runs  seed {run.seed} {run.verdict}{estimate}"
             )
@@ -447,9 +447,3 @@ def _compute_sweep_exit_code(cells: list[Cell]) -> int:
     if any(cell.disagreements for cell in cells):
         return INVALID
     return VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN
-
-
-def _format_duration(seconds: float) -> str:
-    if seconds < 90:
-        return f"{seconds:.0f} s"
-    return f"{seconds / 60:.0f} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"

@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Sequence
 
-from ..api.formatting import format_count
+from ..api.formatting import format_count, format_size
 from . import operations as ops
 from .model import DiskModel, DroppableOperation, Span, list_kept_spans
 from .operations import Loss
@@ -44,12 +44,6 @@ def classify_loss(model: DiskModel, loss: Loss) -> frozenset[tuple[str, str]]:
     return frozenset(
         (fate, classify_operation(steps[0].operation)) for fate, steps in list_damage(model, loss)
     )
-
-
-def format_size(size: int) -> str:
-    if size < 1024:
-        return format_count(size, "byte")
-    return f"{size / 1024:.4g} KiB" if size < 1 << 20 else f"{size / (1 << 20):.4g} MiB"
 
 
 def describe_operation(operation: ops.Operation) -> str:

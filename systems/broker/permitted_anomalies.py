@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.anomalies import Cause
-from ...harness.api.formatting import DAY_MS
 from ...harness.api.permitted_anomalies import Cost, Strain
+from ...harness.api.quantities import DAY_MS
 from ...harness.api.results import Blame
 from ..clients.kafka.guarantees import list_consumer_costs, list_isolation_costs, list_producer_costs
 

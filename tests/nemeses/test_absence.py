@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.expiry import PARTIES, Expiry
-from chaos_harness.harness.api.formatting import DAY_MS
+from chaos_harness.harness.api.quantities import DAY_MS
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.topology import NodeInfo, Topology

@@ -18,6 +18,7 @@ from ...api.durations import LONGEST_FACTOR
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.failures import IntentionalExit
 from ...api.nemesis_settings import FAILOVER_REQUIRED, FAILOVER_TIMEOUT
+from ...api.quantities import parse_duration
 from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system, list_names
 from ...api.settings import Scope, Setting, Value
 from ...files.commands import expand_variables
@@ -198,8 +199,7 @@ class Adapter(msgspec.Struct, frozen=True):
     @property
     def failover_duration_setting(self) -> Setting:
         """The definition of the `failover.ms` setting (how long the system takes to replace an
-        unresponsive node). Its default comes from the adapter file's `failover` variable, which is in
-        seconds.
+        unresponsive node). Its default comes from the adapter file's `failover` variable.
         """
         return (
             FAILOVER if isinstance(self.get("failover"), bool) else self.read_duration("failover", FAILOVER)
@@ -222,13 +222,17 @@ class Adapter(msgspec.Struct, frozen=True):
         )
 
     def read_duration(self, name: str, setting: Setting) -> Setting:
-        """Return a setting in milliseconds whose default is the file's variable `name`, in seconds."""
+        """Return a setting in milliseconds whose default is the file's variable `name`."""
         given = self.get(name)
         if given is None or callable(given):  # an unrelated function with the same name
             return setting
-        if isinstance(given, bool) or not isinstance(given, (int, float)) or not 0 < given <= 3_600:
-            raise UserError(f"{self.path}: '{name}' must be a number of seconds, got {given!r}")
-        return msgspec.structs.replace(setting, default=round(given * 1000))
+        seconds = (parse_duration(given, default_unit="s") or 0) / 1000 if isinstance(given, str) else given
+        if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 < seconds <= 3_600:
+            raise UserError(
+                f"{self.path}: '{name}' must be a number of seconds, above 0 and at most an hour, "
+                f"got {given!r}"
+            )
+        return msgspec.structs.replace(setting, default=round(seconds * 1000))
 
 
 def load_adapter(path: Path) -> Adapter:

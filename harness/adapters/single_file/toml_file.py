@@ -42,7 +42,7 @@ class Description(msgspec.Struct, kw_only=True):
     services: list[str] | dict[str, Any] | None = None
     port: int | None = None
     ports: list[str] | None = None
-    failover: float | bool | None = None
+    failover: float | str | bool | None = None
     survives_minority: bool | None = None
     server_version: str | None = None
     settings: dict[str, Any] | None = None
@@ -131,7 +131,7 @@ def _convert_plain_values(table: dict[str, Any]) -> None:
         elif isinstance(value, dict) and key == "services":
             for service in (each for each in value.values() if isinstance(each, dict)):
                 _convert_plain_values(service)
-        elif isinstance(value, str) and key in ("ready_seconds", "failover"):
+        elif isinstance(value, str) and key == "ready_seconds":
             raise UserError(f"{key}: expected a number of seconds without quotes or a unit, got {value!r}")
 
 

@@ -10,9 +10,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from ...api.quantities import DAY_MS, HOUR_MS, SECOND_MS
 from ..experiments.limits import Condition, Limit, LimitTest
 from ..model import Change, Origin, RiskName
-from ..quantities import DAY_MS, HOUR_MS, SECOND_MS
 from ..quorum.cluster import Cluster
 from ..quorum.limits import (
     MARGIN_MS,

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ...api.advice import Advice
+from ...api.quantities import HOUR_MS
 from ..experiments.risks import RiskKind
 from ..model import Change, Origin, Risk, RiskName
-from ..quantities import HOUR_MS, format_duration
+from ..quantities import format_duration
 from ..quorum.cluster import Cluster
 from ..quorum.limits import can_miss_deletes
 from ..quorum.operations import USUAL_REPLICAS

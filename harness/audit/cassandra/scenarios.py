@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
+from ...api.quantities import YEAR_MS
 from ..experiments.failures import ScenarioGroup
 from ..model import RiskName
-from ..quantities import YEAR_MS
 from ..quorum import operations
 from ..quorum.cluster import Cluster
 from ..quorum.limits import can_miss_deletes, can_miss_writes, delay_repair

@@ -8,13 +8,14 @@ from msgspec.structs import replace
 
 from ...api.advice import Advice
 from ...api.errors import UserError, make_unknown_name_error
+from ...api.quantities import DAY_MS, HOUR_MS, RATE_FORM, parse_rate
 from ..experiments.failures import SPARING_REPLICAS, Harm, ScenarioGroup
 from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest
 from ..experiments.observation import Observation
 from ..experiments.subject import Subject
 from ..model import Change, Patch, RiskName
-from ..quantities import DAY_MS, HOUR_MS, RATE_FORM, format_duration, parse_rate
+from ..quantities import format_duration
 from ..quorum.cluster import Cluster
 from ..quorum.limits import NODE_AWAY, can_miss_deletes
 from ..quorum.operations import USUAL_REPLICAS

@@ -7,9 +7,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from ...api.errors import UserError
+from ...api.quantities import HOUR_MS
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
-from ..quantities import HOUR_MS
 from ..quorum.cluster import QUORUM, Cluster
 from ..quorum.scenarios import TIMEOUTS, WORKLOAD
 from .config import Configuration

@@ -13,8 +13,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from ...api.quantities import SECOND_MS, YEAR_MS
 from ..model import Change, Origin
-from ..quantities import SECOND_MS, YEAR_MS
 from .failures import Harm
 from .observation import Observation
 from .runner import Runner, Trial

@@ -12,11 +12,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from ...api.quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS
 from ..experiments.failures import Harm
 from ..experiments.limits import Condition, Limit, LimitTest
 from ..experiments.runner import Trial
 from ..model import Change, Need, RiskName
-from ..quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, format_duration
+from ..quantities import format_duration
 from . import limit_scenarios as scenarios
 from .config.defaults import (
     BUFFER_MEMORY,

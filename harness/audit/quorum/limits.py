@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from ...api.expiry import ADVANCE_TIME, LENGTH
+from ...api.quantities import SECOND_MS
 from ...api.schedule import Fault
 from ..experiments.failures import Scenario, ScenarioGroup
 from ..experiments.runner import Trial
-from ..quantities import SECOND_MS, format_duration
+from ..quantities import format_duration
 from .cluster import Cluster
 from .scenarios import build_scenario
 

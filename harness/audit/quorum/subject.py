@@ -10,13 +10,13 @@ from typing import Any
 import msgspec
 
 from ...api.errors import UserError
+from ...api.quantities import DAY_MS
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
 from ..experiments.failures import MAX_REPLICAS, SPARING_REPLICAS, ScenarioGroup
 from ..experiments.limits import Limit, LimitTest
 from ..experiments.subject import Subject
 from ..model import Change, Patch
-from ..quantities import DAY_MS
 from . import limits, operations, scenarios
 from .cluster import QUORUM as QUORUM
 from .cluster import Cluster

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import cast
 
-from ...api.formatting import format_count
+from ...api.formatting import format_count, format_size
 from ...disk import operations as ops
-from ...disk.losses import describe_loss, describe_operation, format_size, list_damage
+from ...disk.losses import describe_loss, describe_operation, list_damage
 from ...run.stored.crash_state import CrashState, Fate, FileEvent
 from .candidates import Candidate
 from .checking import Assessment

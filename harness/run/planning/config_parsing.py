@@ -6,12 +6,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from decimal import Decimal
 from typing import Any, TypeVar
 
 import msgspec
 
 from ...api.errors import UserError, make_unknown_name_error
+from ...api.quantities import DURATION_FORM, parse_duration
 
 T = TypeVar("T")
 TYPE_DESCRIPTIONS = {
@@ -24,9 +24,6 @@ TYPE_DESCRIPTIONS = {
     "null": "nothing",
 }
 """Maps msgspec's type names to the descriptions used in error messages."""
-
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h)?")
-_UNIT_MS = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, None: 1_000}
 
 
 def convert_config_data_to_type(given: Any, kind: type[T], at: str = "") -> T:
@@ -60,13 +57,14 @@ def _describe_types(union: re.Match[str]) -> str:
 
 
 def parse_duration_ms(text: str, option: str = "--time-limit") -> int:
-    """Parse a duration such as `90`, `90s`, `1.5m` or `500ms` into milliseconds. Raises `UserError` that
+    """Parse a duration such as `90`, `90s`, `1.5m` or `3d` into milliseconds. Raises `UserError` that
     names `option`.
     """
-    match = _DURATION.fullmatch(text.strip())
-    if match is None or float(match[1]) <= 0:
-        raise UserError(f"{option} {text}: expected seconds above 0, or a number with ms, s, m or h")
-    return int(Decimal(match[1]) * _UNIT_MS[match[2]])
+    ms = parse_duration(text, default_unit="s")
+    # A fraction of a millisecond is above 0 too.
+    if ms is None or not (ms or re.search("[1-9]", text)):
+        raise UserError(f"{option} {text}: expected seconds above 0, or {DURATION_FORM}")
+    return ms
 
 
 def parse_key_value_settings(given: Iterable[str], option: str = "--set") -> dict[str, str]:

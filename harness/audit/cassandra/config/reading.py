@@ -7,10 +7,10 @@ from itertools import islice
 
 import msgspec
 
+from ....api.quantities import parse_size
 from ...files.deletion import find_deletion_risks
 from ...files.ignored import parse_ignored
 from ...model import Change, ConfigFile, Origin, Risk, RiskName, Unresolved
-from ...quantities import parse_size
 from ..advice import ADVICE
 from .files import LABELS, Files
 from .listing import list_settings

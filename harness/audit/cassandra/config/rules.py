@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal, get_args
 
-from ...quantities import parse_size
+from ....api.quantities import DURATION_FORM, parse_duration, parse_size
 from .model import Level, Product
 
 Role = Literal["server", "keyspace", "table", "client", "cluster"]
@@ -89,7 +89,11 @@ def _parse_duration(text: str) -> str | None:
 
 
 def _parse_interval(text: str) -> str | None:
-    return "never" if text.lower() == "never" else _parse_duration(text) if parse_duration_ms(text) else None
+    # This is an option of chaos, and not a key of Cassandra.
+    if text.lower() == "never":
+        return "never"
+    ms = parse_duration(text)
+    return _parse_duration(spell_duration(ms)) if ms else None
 
 
 def _longer_is_safer(text: str) -> float:
@@ -180,7 +184,7 @@ RULES = {
             "cluster",
             "",
             _parse_interval,
-            f"{_DURATION}, or never",
+            f"{DURATION_FORM}, or never",
             _shorter_is_safer,
             "never",
             "1d",

@@ -61,6 +61,11 @@ def test_unsafe_setting_in_the_file_counts_like_an_option(write):
     assert find('settings.acks = "1"') == find("", acks="1") != find("")
 
 
+@pytest.mark.parametrize("given", ["90", '"90"', '"90s"', '"1.5m"'])
+def test_failover_is_seconds_or_a_duration(write, given):
+    assert load_adapter(write(f"failover = {given}")).failover_duration_setting.default == 90_000
+
+
 def test_numbers_and_booleans_become_text(write):
     adapter = load_adapter(write('init_command = ["sleep", 1]\nenvironment.DEBUG = true'))
     assert (adapter.get("init_command"), adapter.get("environment")) == (["sleep", "1"], {"DEBUG": "true"})

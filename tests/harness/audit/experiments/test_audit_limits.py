@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from chaos_harness.harness.api.advice import Advice, Step
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.quantities import DAY_MS, HOUR_MS, parse_duration, parse_size
 from chaos_harness.harness.audit import run
 from chaos_harness.harness.audit.experiments.failures import Scenario, ScenarioGroup
 from chaos_harness.harness.audit.experiments.limits import Condition, Limit, LimitTest
@@ -15,14 +16,7 @@ from chaos_harness.harness.audit.experiments.observation import Observation
 from chaos_harness.harness.audit.experiments.runner import Runner, Trial
 from chaos_harness.harness.audit.experiments.subject import Subject
 from chaos_harness.harness.audit.model import ReadOptions
-from chaos_harness.harness.audit.quantities import (
-    DAY_MS,
-    HOUR_MS,
-    format_duration,
-    format_size,
-    parse_duration,
-    parse_size,
-)
+from chaos_harness.harness.audit.quantities import format_duration, format_size
 from chaos_harness.harness.audit.request import AuditRequest
 from chaos_harness.reports.audit_html import render_audit_html_page
 from chaos_harness.reports.audit_text import format_audit_result_for_terminal, format_audit_summary
