@@ -6,7 +6,7 @@ The model runs as the newest release that has the difference, and as no release.
 the one on the other side if the difference begins or ends at a release. A run that should show an anomaly is
 repeated until it does, with up to five seeds on the model and three on Kafka. A difference without such a
 test has a unit test on the model, and may have a Java program on Kafka. Finished runs are kept in DIR and not
-repeated. Some tests of Kafka need root. The output is the table in benchmarks/RESULTS.md.
+repeated. Some tests of Kafka need root. docs/reference/kafka-differences.md summarizes the output.
 """
 
 from __future__ import annotations
