@@ -64,6 +64,7 @@ class _Coverage(NamedTuple):
 class BankChecker(TableChecker):
     options = ("model", "consistency-model")
     description = "the account balances always add up to the same total, and no balance is negative"
+    held = "every read of the accounts showed the same total"
     models: Mapping[str, str] = {
         "bank": (
             "money transfers of {from, to, amount} and reads of all accounts; "

@@ -62,6 +62,7 @@ class _Event(msgspec.Struct):
 class CausalChecker(Checker):
     has_beginning = True
     description = "causal consistency: no read returns a value that was overwritten in its causal past"
+    held = "no client saw an effect before its cause"
     checked_results = ("read", "final-read", "txn")
     checked_fields = ("session",)
     operations: Mapping[str, str] = {**{name: name for name in sorted(FUNCTIONS)}, "read-init": "read"}

@@ -73,6 +73,7 @@ class CompactionChecker(Checker):
     description = (
         "every read of a compacted topic shows the last acknowledged write of each key, or a later write"
     )
+    held = "every complete read of the compacted topic showed the latest write of each key"
     anomalies: Mapping[str, str] = get_anomaly_descriptions(
         "compaction-lost-key", "compaction-resurrected-key", "aborted-read", "duplicate", "phantom-read"
     )

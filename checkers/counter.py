@@ -63,6 +63,7 @@ TAKES = ("dec", "decr", "decrement", "subtract")
 class CounterChecker(TableChecker):
     has_beginning = True
     description = "a counter contains every acknowledged increment once"
+    held = "every acknowledged increment was counted once"
     settings = (
         Scope("checker")("counter.initial", 0.0, "Initial value of a counter; equivalent to `--initial`"),
         Scope("checker")(

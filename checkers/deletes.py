@@ -60,6 +60,7 @@ FRESH_READS = Scope("checker")(
 
 class DeletesChecker(Checker):
     description = "deleted keys and removed elements do not come back, and writes after a delete survive"
+    held = "nothing that was deleted came back"
     settings = (FRESH_READS,)
     checked_results = ("read", "final-read")
     operations: Mapping[str, str] = {name: name for name in FUNCTIONS}

@@ -73,6 +73,7 @@ class DeliveryChecker(Checker):
         "every log record is processed at least once by each consumer group, "
         "and exactly once by a sink database"
     )
+    held = "every record was processed at least once"
     anomalies: Mapping[str, str] = get_anomaly_descriptions(
         "consume-lost",
         "consume-duplicate",

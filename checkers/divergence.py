@@ -32,6 +32,7 @@ from .violations import (
 
 class DivergenceChecker(Checker):
     description = "all replicas of a key hold the same value after the faults end and repairs finish"
+    held = "all replicas agreed in the end"
     anomalies: Mapping[str, str] = get_anomaly_descriptions(
         "divergence", "under-replication", "inconsistent-storage"
     )

@@ -34,6 +34,7 @@ from .violations import (
 
 class FifoChecker(Checker):
     description = "each partition of a queue delivers each producer's elements in order"
+    held = "each partition delivered each producer's elements in order"
     checked_results = ("dequeue",)
     checked_fields = ("partition",)
     operations: Mapping[str, str] = {name: name for name in ("enqueue", "dequeue", "drain")}

@@ -95,6 +95,7 @@ class Inversions(msgspec.Struct):
 
 class KeyedOrderChecker(Checker):
     description = "the records of a key are processed in the order in which they were sent"
+    held = "the records of each key were processed in the order in which they were sent"
     anomalies: Mapping[str, str] = get_anomaly_descriptions("key-order-violation")
     operations = OPERATIONS
 

@@ -56,6 +56,7 @@ class LockChecker(Checker):
         "a lock has one holder at a time, and requests that carry a former holder's "
         "fencing token are rejected"
     )
+    held = "no lock had two holders at a time"
     settings = (
         Scope("checker")(
             "lock.lease",

@@ -24,6 +24,7 @@ from .violations import result_from_violations, select_operations_not_failed
 
 class LostUpdateChecker(Checker):
     description = "the final value reflects every acknowledged read-modify-write operation"
+    held = "no acknowledged update was lost"
     checked_results = ("read", "final-read")
     operations = OPERATIONS
     anomalies: Mapping[str, str] = get_anomaly_descriptions(

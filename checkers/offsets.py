@@ -51,6 +51,7 @@ class EndOffsetResponse(msgspec.Struct, frozen=True):
 
 class OffsetsChecker(Checker):
     description = "the end offset of a partition never decreases, within a leader epoch or across epochs"
+    held = "no partition's end offset moved backwards"
     anomalies: Mapping[str, str] = get_anomaly_descriptions("nonmonotonic-end-offset")
     operations = OPERATIONS
 

@@ -98,6 +98,12 @@ class TotalQueueChecker(TableChecker):
         "consume-lost": "an acknowledged element was removed by retention before it was taken",
     }
 
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        delivery = str(context.config.get("queue.delivery", "exactly-once"))
+        if any(anomaly.name not in ALLOWED[delivery] for anomaly in result.anomalies):
+            return ""
+        return f"every acknowledged element was delivered {delivery.replace('-', ' ')}"
+
     def check_operations(self, history: History, context: CheckContext) -> Result:
         every = [o for o in history.operations if o.f in OPERATIONS]
         if context.foreign:

@@ -30,6 +30,7 @@ from .violations import (
 
 class RowsChecker(Checker):
     description = "every row that is read comes from a single write"
+    held = "no row mixed the columns of different writes"
     checked_results = ("read", "final-read")
     operations: Mapping[str, str] = {name: name for name in ("write", "read", "final-read")}
     anomalies: Mapping[str, str] = get_anomaly_descriptions("mixed-row", "phantom-read")

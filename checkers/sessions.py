@@ -47,6 +47,7 @@ class SessionsChecker(Checker):
     description = (
         "a client reads its own writes, and never reads a value older than one that it has already seen"
     )
+    held = "every client read its own writes, and no client's reads went back in time"
     checked_results = ("read", "final-read")
     checked_fields = ("session", "version")
     operations: Mapping[str, str] = {

@@ -51,6 +51,7 @@ _OUTCOMES = ("stable", "lost", "stale", "never-read", "recovered", "unknown")
 
 class SetChecker(TableChecker):
     description = "the final read of a set contains every element that was successfully added"
+    held = "no acknowledged write was lost"
     checked_results = ("read", "final-read")
     operations = OPERATIONS
     anomalies: Mapping[str, str] = {
@@ -108,6 +109,9 @@ class SetFullChecker(TableChecker):
         **get_anomaly_descriptions("stale-read"),
         **SHARED_ANOMALIES,
     }
+
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        return "no acknowledged write was lost"
 
     def check_operations(self, history: History, context: CheckContext) -> Result:
         sets = _collect_set_histories(history, context)

@@ -39,6 +39,7 @@ from .violations import (
 
 class SiblingsChecker(Checker):
     description = "a key keeps all its concurrently written values (siblings) and drops superseded values"
+    held = "no concurrently written value was lost"
     settings = (
         Scope("checker")(
             "siblings.quorum",

@@ -46,6 +46,7 @@ class SkewChecker(Checker):
         "the record count of each key is correct; also measures partition load imbalance, "
         "consumer lag and reordering"
     )
+    held = "the records of every key were counted correctly"
     anomalies: Mapping[str, str] = get_anomaly_descriptions("counter-under", "counter-over")
 
     def check(self, history: History, context: CheckContext) -> Result:

@@ -43,6 +43,7 @@ READS = ("read", "scan", "final-read")
 
 class StorageChecker(Checker):
     description = "each key holds its latest update, values are undamaged, and batches are atomic"
+    held = "every key held its latest update, undamaged"
     anomalies: Mapping[str, str] = {
         **get_anomaly_descriptions("lost-write", "lost-update", "resurrected-delete", "damaged-value"),
         **get_anomaly_descriptions("phantom-read", "aborted-read", "nonlinearizable"),

@@ -30,6 +30,7 @@ from .violations import (
 class UniqueIdsChecker(TableChecker):
     options = ("model",)
     description = "no id is handed out twice"
+    held = "no ID was handed out twice"
     models: Mapping[str, str] = {
         "unique-ids": "'generate' operations that return an id and must never return the same id twice"
     }

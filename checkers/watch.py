@@ -78,6 +78,7 @@ Witnesses = Mapping[_Change, Operation]
 
 class WatchChecker(Checker):
     description = "every watcher receives every change once and in revision order, also after it resumes"
+    held = "the watchers received the changes once, in order and without gaps"
     operations: Mapping[str, str] = {name: name for name in ("put", "delete", "watch", "final-watch")}
     anomalies: Mapping[str, str] = get_anomaly_descriptions(
         "inconsistent-revisions",

@@ -19,8 +19,9 @@ from ..harness.run.checking.tested import Tested, sum_fault_counts_of_runs
 from ..harness.run.stored.outcome import load_stored_run_outcome
 from .advice import format_entries
 from .checklist import describe_omitted_scenarios, format_checklist_totals
+from .fault_costs import describe_costliest
 from .hazards import format_hazards
-from .impact import describe_worst
+from .impact import describe_worst, list_time_caveats
 from .terminal import format_anomaly, format_blame, format_cost, format_driver_hint, format_faultless_hint
 from .tested import describe_faults_reads_and_load
 
@@ -49,10 +50,13 @@ def format_one_line_run_result(run: RunLine) -> str:
     return f"seed {run.seed:<6} {verdict} {what}{like}{chosen}{folder}"
 
 
-def format_campaign_summary(summary: Summary, relevant: Container[str] | None = None) -> str:
+def format_campaign_summary(
+    summary: Summary, relevant: Container[str] | None = None, *, verbose: bool = True
+) -> str:
     """Return the summary printed after a series of runs: the number of runs per verdict, the anomalies
     found, and the noteworthy system states ("situations") that the runs reached. A situation is
-    listed as never reached only if some run could reach it, and it is among the `relevant` ones.
+    listed as never reached only if some run could reach it, and it is among the `relevant` ones. Those that
+    were reached need `verbose`.
     """
     tally = Tally.from_runs(summary.runs)
     verdicts = ", ".join(f"{n} {verdict}" for verdict, n in sorted(tally.verdicts.items()))
@@ -66,8 +70,7 @@ def format_campaign_summary(summary: Summary, relevant: Container[str] | None = 
     if tally.found:
         lines.append(_describe_runs_to_confirm(tally))
     lines += _format_fault_and_load_summary(summary.runs)
-    if worst := describe_worst([run.impact for run in summary.runs if run.impact]):
-        lines.append(f"measured: {worst}")
+    lines += _format_costs(summary.runs)
     reachable = {
         name
         for run in summary.runs
@@ -75,7 +78,9 @@ def format_campaign_summary(summary: Summary, relevant: Container[str] | None = 
         if not (run.tested and name in (run.tested.unreachable or ()))
         and (relevant is None or name in relevant)
     }
-    lines += _format_situations({name: n for name, n in tally.situations.items() if n or name in reachable})
+    lines += _format_situations(
+        {name: n for name, n in tally.situations.items() if (verbose if n else name in reachable)}
+    )
     return "\n".join(
         [
             *lines,
@@ -93,8 +98,24 @@ def _format_verdict(summary: Summary, tally: Tally) -> str:
     if summary.verdict is Verdict.VALID:
         seen = [run.tested.failovers for run in summary.runs if run.tested and run.tested.failovers]
         caveat = f", but {seen[0].untested}" if seen and all(each.untested for each in seen) else ""
+        claims = {run.held for run in summary.runs if run.verdict is Verdict.VALID}
+        if len(claims) == 1 and (held := claims.pop()):
+            count = tally.verdicts[Verdict.VALID]
+            return f"valid: {held} ({runs if count == tally.runs else f'{count} of {runs}'}){caveat}"
         return f"valid: no violation in {runs}{caveat}"
     return f"unknown: {summary.reason}"
+
+
+def _format_costs(runs: Sequence[RunLine]) -> list[str]:
+    """Return the worst figures of the runs, the costliest fault, and what limits their times."""
+    impacts = {run.seed: run.impact for run in runs if run.impact}
+    if not (worst := describe_worst(list(impacts.values()))):
+        return []
+    lines = [f"measured: {worst}"]
+    if costliest := describe_costliest(impacts):
+        lines.append(f"worst fault: {costliest}")
+    busiest = max(impacts.values(), key=lambda impact: impact.cpu_wait_share or 0)
+    return lines + [f"{label}: {text}" for label, text in list_time_caveats(busiest)]
 
 
 def _format_fault_and_load_summary(runs: Sequence[RunLine]) -> list[str]:

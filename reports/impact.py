@@ -28,15 +28,17 @@ def format_ms(ms: float) -> str:
 
 
 def format_outage(outage: Outage | None) -> str:
-    """Return the total time of the outages, as in `3.2 s` or `at least 15.0 s (partial)`."""
+    """Return the longest outage, as in `3.2 s` or `at least 15.0 s (the longest; 17.1 s in total)`."""
     if outage is None:
         return NOT_MEASURED
     total, longest, partial = (f"{s:.1f} s" for s in (outage.total_s, outage.longest_s, outage.partial_s))
-    notes = [] if longest == total else [f"longest {longest}"]
+    notes = ["until the fault ended"] if outage.until_healed else []
+    if longest != total:
+        notes.append(f"the longest; {total} in total")
     if outage.partial_s >= 0.1:
         notes.append("partial" if partial == total else f"partial for {partial}")
     bound = "at least " if outage.is_lower_bound else ""
-    return bound + total + (f" ({', '.join(notes)})" if notes else "")
+    return bound + longest + (f" ({', '.join(notes)})" if notes else "")
 
 
 def format_measure(measure: Measure) -> str:
@@ -50,12 +52,13 @@ def describe_loss(loss: Loss | None) -> str:
     if loss is None:
         return f"loss {NOT_MEASURED}"
     if not loss.writes:
-        return "no write lost"
+        return "no loss seen, but the final reads did not finish" if loss.is_lower_bound else "no write lost"
     seconds = f"{loss.longest_s:.1f} s of writes" if (loss.longest_s or 0) >= 0.1 else ""
     if loss.largest < loss.writes:
         seconds = f"up to {' or '.join(filter(None, (f'{loss.largest:,}', seconds)))} in one fault"
     bound = "at least " if loss.is_lower_bound else ""
-    return f"{bound}{format_count(loss.writes, 'write')} lost" + (f" ({seconds})" if seconds else "")
+    total = f"{bound}{format_count(loss.writes, 'write')} lost{' in total' * (loss.largest < loss.writes)}"
+    return total + (f" ({seconds})" if seconds else "")
 
 
 def describe_impact(impact: Impact) -> str:
@@ -72,16 +75,61 @@ def describe_impact(impact: Impact) -> str:
     return "; ".join([*parts, *(f"{each.name} {format_measure(each)}" for each in impact.measures)])
 
 
+def list_figures(impact: Impact, *, has_rows: bool, verbose: bool = False) -> list[tuple[str, str]]:
+    """Return the labelled figures of a whole run. If its faults have their own rows, the outages and the
+    latencies need `verbose`.
+    """
+    lines = []
+    loss = impact.loss
+    if loss and (loss.writes or verbose):
+        lines.append(("loss", describe_loss(loss)))
+    if loss and loss.unacknowledged:
+        writes = format_count(loss.unacknowledged, "write")
+        lines.append(("undone", f"clients read {writes} that had never been acknowledged and later vanished"))
+    if (verbose or not has_rows) and (impact.faults or impact.longest_outage_s):
+        both = (_describe_outage("write", impact.writes), _describe_outage("read", impact.reads))
+        lines += [("outages", "; ".join(both))] if impact.longest_outage_s is not None else []
+    if (verbose or not has_rows) and impact.latencies:
+        shown = impact.latencies if verbose else impact.latencies[:2]
+        medians = ", ".join(f"{each.operation} {format_ms(each.median_ms)}" for each in shown)
+        lines.append(("latency", f"median {medians}{' outside faults' * bool(impact.faults)}"))
+    if impact.measures:
+        lines.append(("measured", "; ".join(f"{one.name} {format_measure(one)}" for one in impact.measures)))
+    if verbose:
+        lines += [("unmeasured", f"{_NOUNS.get(key, key)}: {why}") for key, why in impact.unmeasured.items()]
+    return lines
+
+
+def list_time_caveats(impact: Impact) -> list[tuple[str, str]]:
+    """Return the labelled lines that say why the times of a run differ from those of a real cluster."""
+    lines = []
+    if impact.timeouts and impact.faults:
+        option = f"; {impact.real_timeouts} restores the real ones" if impact.real_timeouts else ""
+        lines.append(("times", f"measured with shortened timeouts{option}"))
+    if impact.is_machine_busy:
+        waited = f"the probes waited for a CPU {100 * (impact.cpu_wait_share or 0):.0f} % of the time"
+        lines.append(("times", f"this machine was too busy to trust them: {waited}"))
+    return lines
+
+
 def describe_worst(impacts: Sequence[Impact]) -> str:
     """Return the largest loss and the longest outage of several runs, or an empty string."""
     losses = [each.loss.largest for each in impacts if each.loss is not None]
-    outages = [each.longest_outage_s for each in impacts if each.longest_outage_s is not None]
+    outages = [each for each in impacts if each.longest_outage_s is not None]
     if not losses and not outages:
         return ""
+    every = [one for each in outages for one in (each.writes, each.reads) if one is not None]
+    longest = max(every, key=lambda one: one.longest_s, default=Outage())
+    bound = "at least " if any(one.is_lower_bound for one in every) else ""
+    loss_bound = "at least " if any(each.loss and each.loss.bounds.high is None for each in impacts) else ""
     parts = []
     for name, count, worst in (
-        ("largest loss", len(losses), format_count(max(losses, default=0), "write")),
-        ("longest outage", len(outages), f"{max(outages, default=0):.1f} s"),
+        ("largest loss", len(losses), loss_bound + format_count(max(losses, default=0), "write")),
+        (
+            "longest outage",
+            len(outages),
+            f"{bound}{longest.longest_s:.1f} s{', until the fault ended' * longest.until_healed}",
+        ),
     ):
         missing = (
             f" ({NOT_MEASURED} in {format_count(len(impacts) - count, 'run')})"

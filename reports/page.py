@@ -7,14 +7,12 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.anomalies import checker_anomalies
-from ..harness.api.errors import UserError
 from ..harness.api.events import ClientHost, DescribedEvent, Exited, describe_events, get_event_kind
 from ..harness.api.formatting import join_names_as_english_list
 from ..harness.api.front_end import find_front_end
 from ..harness.api.hazards import UnshownHazard
 from ..harness.api.node import NodeEvent
-from ..harness.api.registry import Group, get_system_display_name, is_adapter_file_path, is_simulated, load
+from ..harness.api.registry import get_system_display_name, is_simulated
 from ..harness.api.spec import Spec
 from ..harness.run.checking.advice import AdviceEntry, collect_advice, read_remarks
 from ..harness.run.recording import ENDED_EARLY
@@ -25,6 +23,7 @@ from .blame import explain_invalid_verdict
 from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
 from .faults import FaultBand, build_timeline_bars_for_faults
+from .findings import collect_definitions, get_checker_results, load_optional_plugin
 from .hazards import read_hazards
 from .impact import list_caveats, list_impact_lines
 from .lag import Lag, build_lag_chart
@@ -169,7 +168,7 @@ def build_report_template_data(run: Run) -> Page:
     found = group_anomalies_by_name(
         anomalies,
         index_evidence(operations if anomalies else (), shown),
-        _collect_anomaly_definitions(result),
+        collect_definitions(result),
     )
     violations = [g for g in found if not g.allowed]
     ops = _count_operations_by_outcome(result, [o.outcome for o in operations])
@@ -231,10 +230,10 @@ def build_report_template_data(run: Run) -> Page:
         changed=changed,
         defaults=defaults,
         faults=shown,
-        skew=build_partition_imbalance_chart(_get_checker_results(result)),
+        skew=build_partition_imbalance_chart(get_checker_results(result)),
         lag=build_lag_chart(operations, shown, end),
         crash_state=run.crash_state,
-        ownership=build_ownership_chart(_get_checker_results(result), end),
+        ownership=build_ownership_chart(get_checker_results(result), end),
         data=Data(
             end=end,
             ops=encode_operations_as_columns(drawn),
@@ -254,7 +253,7 @@ def build_report_template_data(run: Run) -> Page:
         subject=_describe_subject(result, spec),
         advice=collect_advice(
             (a for group in violations for a in anomalies if a.get("name") == group.name),
-            read_remarks(_get_checker_results(result)),
+            read_remarks(get_checker_results(result)),
         ),
         next_step=REPLAY_STATE
         if run.crash_state and violations
@@ -365,50 +364,15 @@ def _anomaly_indices(anomalies: Sequence[Mapping[str, Any]]) -> set[int]:
 
 def _collect_anomalies(result: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [
-        a for r in _get_checker_results(result) for a in r.get("anomalies") or () if isinstance(a, Mapping)
+        a for r in get_checker_results(result) for a in r.get("anomalies") or () if isinstance(a, Mapping)
     ]
-
-
-def _get_checker_results(result: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    return [r for r in result.get("results") or () if isinstance(r, Mapping)]
-
-
-def _collect_anomaly_definitions(result: Mapping[str, Any]) -> dict[str, str]:
-    """Map each anomaly name to the definitions given by the checkers that found it. Different checkers may
-    define the same name differently.
-    """
-    found: dict[str, dict[str, None]] = {}
-    for answer in _get_checker_results(result):
-        checker = _load_optional_plugin("checkers", str(answer.get("checker", "")))
-        named = {str(a.get("name")) for a in answer.get("anomalies") or () if isinstance(a, Mapping)}
-        for name in sorted(named):
-            if checker is not None and name in checker.anomalies:
-                found.setdefault(name, {})[checker_anomalies(checker)[name]] = None
-    return {name: "; or ".join(definitions) for name, definitions in found.items()}
 
 
 def _situation_counts(result: Mapping[str, Any], system: str) -> list[Situation]:
     counts = {str(k): _int_or_zero(v) for k, v in select_reachable_situations(result).items()}
-    known = _load_optional_plugin("systems", system) if counts else None
+    known = load_optional_plugin("systems", system) if counts else None
     docs: Mapping[str, str] = known.situations if known is not None else {}
     return [Situation(name, count, docs.get(name, "")) for name, count in counts.items()]
-
-
-def list_deciding_checkers(result: Mapping[str, Any]) -> list[str]:
-    """Return the names of the checkers in `result.json`, except those that cannot find a violation."""
-    names = (str(each.get("checker")) for each in result.get("results") or ())
-    return [name for name in names if getattr(_load_optional_plugin("checkers", name), "can_fail", True)]
-
-
-def _load_optional_plugin(group: Group, name: str) -> Any:
-    """Load a plugin so that the report can show its descriptions. Return None if the plugin is not
-    installed.
-    """
-    try:
-        # A run directory may have been downloaded, so a file that it names is not executed.
-        return None if is_adapter_file_path(name) else load(group, name)
-    except UserError:
-        return None
 
 
 def _collect_run_metadata(run: Run, ops: Mapping[str, int], end: int) -> list[NamedValue]:
@@ -446,7 +410,7 @@ def _collect_run_metadata(run: Run, ops: Mapping[str, int], end: int) -> list[Na
 
 def _collect_metrics(result: Mapping[str, Any]) -> list[tuple[str, list[NamedValue]]]:
     made: list[tuple[str, list[NamedValue]]] = []
-    for answer in _get_checker_results(result):
+    for answer in get_checker_results(result):
         rows = list(_flatten_metrics(answer.get("measures") or {}, ""))[:MAX_METRICS]
         verdict = str(answer.get("verdict", ""))
         reason = f": {answer['reason']}" if answer.get("reason") else ""

@@ -10,18 +10,23 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ..harness.api.formatting import format_seconds
-from ..harness.api.registry import list_names
+from msgspec.structs import replace
+
+from ..harness.api.formatting import format_count, format_seconds
+from ..harness.api.impact import Impact
+from ..harness.api.registry import is_simulated, list_names
 from ..harness.api.settings import format_setting_value as as_written
 from ..harness.run.checking.advice import collect_advice, read_advice, read_remarks
-from .advice import format_advice, format_entries, replace_control_characters
+from .advice import LABEL_WIDTH, format_advice, format_entries, replace_control_characters
 from .blame import summarize_blame
 from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
+from .fault_costs import format_rows, list_spans
+from .findings import collect_definitions, describe_held, list_deciding_checkers
 from .hazards import format_hazards, read_hazards
-from .impact import describe_impact, describe_safe_cost, read_impact
+from .impact import describe_safe_cost, list_figures, list_time_caveats, read_impact
 from .needs import describe_needed_faults
-from .page import build_repro_command, list_deciding_checkers
+from .page import build_repro_command
 from .remedies import find_advice_for_unknown_verdict
 from .stalls import format_stall_evidence
 from .tested import (
@@ -37,7 +42,7 @@ from .tested import (
 
 COLOURS = {"valid": "\x1b[32m", "invalid": "\x1b[31m", "unknown": "\x1b[33m"}
 RESET = "\x1b[0m"
-OUTCOMES = ("ok", "fail", "info")
+OUTCOMES = {"ok": "successful", "fail": "failed", "info": "with an unknown outcome"}
 MAX_LINE_LENGTH = 160
 """A longer summary is split into a headline and details, and a longer step is truncated. The HTML report
 has the full text.
@@ -49,145 +54,169 @@ its subject.
 
 
 def format_run_summary(
-    result: Mapping[str, Any], spec: Mapping[str, Any], report: Path | None, *, colour: bool = False
+    result: Mapping[str, Any],
+    spec: Mapping[str, Any],
+    report: Path | None,
+    *,
+    colour: bool = False,
+    verbose: bool = False,
 ) -> str:
-    """Return the text that `chaos test` prints at the end of a run.
+    """Return the account of a run: what held or broke, what each fault cost, and what limits the verdict.
 
     `result` and `spec` are the contents of `result.json` and `spec.json`. `report` is the path of the HTML
-    report, or None.
+    report, or None. `verbose` adds the details that otherwise only the report has.
     """
     verdict = str(result.get("verdict", "unknown"))
-    lines = {"valid": _format_summary_of_valid_run, "invalid": _format_summary_of_invalid_run}.get(
-        verdict, _format_inconclusive
-    )(result, spec)
+    lines = {"valid": _format_valid, "invalid": _format_invalid}.get(verdict, _format_unknown)(result, spec)
     lines[0] += describe_omitted_scenarios([result])
     if colour:
         lines[0] = lines[0].replace(verdict, f"{COLOURS.get(verdict, '')}{verdict}{RESET}", 1)
+    lines[1:1] = _label("panic", *describe_server_failures(result))
     lines += [f"  {line}" for line in format_stall_evidence(result, report.parent if report else None)]
-    lines += format_hazards(read_hazards(result), "  ")
-    # The requests of a front end such as `chaos app` measure the brokers, and not the user's program.
-    impact = None if spec.get("workload") in list_names("front_ends") else read_impact(result)
-    if impact and (text := describe_impact(impact)):
-        lines.append(f"  measured   {replace_control_characters(text)}")
-    lines[1:1] = [
-        f"  panic      {replace_control_characters(text)}" for text in describe_server_failures(result)
-    ]
-    lines += [f"  signature  {replace_control_characters(text)}" for text in describe_signatures(result)]
-    if versions := result.get("versions"):
-        server = f"{Path(str(spec.get('system', ''))).stem} {', '.join(map(str, versions))}"
-        lines.append(f"  version    {replace_control_characters(server)}")
-    lines += [f"  flaw       {replace_control_characters(text)}" for text in describe_flaws(result)]
-    if model := result.get("model"):
-        lines.append(f"  model      {replace_control_characters(str(model))}")
-    if confirm := result.get("confirm"):
-        lines.append(f"  confirm    {replace_control_characters(str(confirm))}")
-    lines += format_faultless_hint(result.get("without_faults"))
-    lines += format_driver_hint(result.get("with_driver"))
-    lines += [
-        f"  {label:<10} {replace_control_characters(text)}"
-        for label, text in describe_faults_reads_and_load(result)
-    ]
+    if verdict != "valid" and result.get("ops"):
+        lines += _label("tested", _describe_scope(result, spec))
+    lines += _format_faults(result, spec, verbose)
     lines += map(replace_control_characters, format_checklist(result))
     contracts = ((each.get("measures") or {}).get("contract_summary") for each in result.get("results") or ())
-    lines += [f"  contract   {replace_control_characters(each)}" for each in contracts if each]
-    lines += [f"  {replace_control_characters(remark)}" for remark in _collect_notes(result)]
-    lines += format_entries(collect_advice((), read_remarks(result.get("results") or ())), "  ")
-    if drawn := result.get("drawn"):
-        settings = ", ".join(f"{name}={as_written(value)}" for name, value in drawn.items())
-        lines.append(f"  randomized {replace_control_characters(settings)}")
-    if result.get("interrupted"):
-        lines.append("  interrupted: only the recorded part of the run was checked")
-    if report is not None:
-        lines.append(f"  report     {replace_control_characters(str(report))}")
-    return "\n".join(lines)
+    lines += _label("contract", *contracts)
+    lines += _format_details(result) if verbose else []
+    lines += _format_caveats(result)
+    if verdict != "valid":
+        lines += _label("reproduce", _get_repro_command(result, spec))
+    lines += _label("confirm", result.get("confirm"))
+    lines += format_faultless_hint(result.get("without_faults"))
+    lines += format_driver_hint(result.get("with_driver"))
+    return "\n".join(lines + _label("report", report))
+
+
+def _label(label: str, *texts: object) -> list[str]:
+    """Return a labelled line for each text that is not empty."""
+    return [f"  {label:<{LABEL_WIDTH}} {replace_control_characters(str(text))}" for text in texts if text]
+
+
+def _format_faults(result: Mapping[str, Any], spec: Mapping[str, Any], verbose: bool) -> list[str]:
+    """Return the rows of the faults, the figures of the whole run, and what was left untested."""
+    impact = read_impact(result)
+    rows, figures = [], []
+    if impact is not None and spec.get("workload") in list_names("front_ends"):
+        rows = _format_stopped_output(impact, verbose)
+    elif impact is not None:
+        spans = list_spans(impact)
+        rows = format_rows(impact, spans, verbose=verbose)
+        figures = list_figures(impact, has_rows=bool(spans), verbose=verbose)
+    figures += describe_faults_reads_and_load(result, verbose=verbose, has_rows=bool(rows))
+    if impact is not None and (rows or any(label in ("latency", "outages") for label, _ in figures)):
+        figures += list_time_caveats(impact)
+    return [*rows, *(line for label, text in figures for line in _label(label, text))]
+
+
+def _format_stopped_output(impact: Impact, verbose: bool) -> list[str]:
+    """Return the rows for a user's program. Requests other than its results measure only the brokers."""
+    stopped = [each for each in list_spans(impact) if each.output and each.output.longest_s]
+    spans = [replace(each, writes=None, reads=None, latencies=(), lost=None) for each in stopped]
+    return format_rows(impact, spans, verbose=verbose)
+
+
+def _format_details(result: Mapping[str, Any]) -> list[str]:
+    ops = result.get("ops") or {}
+    held = result.get("held") or {}
+    situations = select_reachable_situations(result)
+    reached = [name for name, count in situations.items() if count]
+    names = f": {', '.join(reached)}" if reached else ""
+    return [
+        *_label("operations", ", ".join(f"{ops[key]:,} {OUTCOMES[key]}" for key in OUTCOMES if key in ops)),
+        *_label("checkers", ", ".join(list_deciding_checkers(result))),
+        *_label("held", *(list(held.values())[1:] if result.get("verdict") == "valid" else ())),
+        *_label("guarantee", result.get("promise")),
+        *_label("situations", situations and f"{len(reached)} of {len(situations)} reached{names}"),
+    ]
+
+
+def _format_caveats(result: Mapping[str, Any]) -> list[str]:
+    drawn = (result.get("drawn") or {}).items()
+    return [
+        *format_hazards(read_hazards(result), "  "),
+        *_label("signature", *describe_signatures(result)),
+        *_label("flaw", *describe_flaws(result)),
+        *_label("model", result.get("model")),
+        *(f"  {replace_control_characters(remark)}" for remark in _collect_notes(result)),
+        *format_entries(collect_advice((), read_remarks(result.get("results") or ())), "  "),
+        *_label("randomized", ", ".join(f"{name}={as_written(value)}" for name, value in drawn)),
+        *["  interrupted: only the recorded part of the run was checked"] * bool(result.get("interrupted")),
+    ]
+
+
+def _get_repro_command(result: Mapping[str, Any], spec: Mapping[str, Any]) -> str:
+    return str(result.get("repro") or (build_repro_command(spec) if spec.get("system") else ""))
 
 
 def format_driver_hint(command: object) -> list[str]:
-    if not command:
-        return []
-    return [f"  confirm    with another client: {replace_control_characters(str(command))}"]
+    return _label("confirm", command and f"with another client: {command}")
 
 
 def format_faultless_hint(command: object) -> list[str]:
-    if not command:
-        return []
-    return [f"  next       see whether it needs a fault: {replace_control_characters(str(command))}"]
+    return _label("next", command and f"see whether it needs a fault: {command}")
 
 
-def _format_summary_of_valid_run(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
-    checkers = list_deciding_checkers(result)
+def _format_valid(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
+    scope = _describe_scope(result, spec)
     # The user of a front end such as `chaos app` does not choose checkers, so their names would mean nothing.
-    checked = "" if spec.get("workload") in list_names("front_ends") else f" by {', '.join(checkers)}"
-    finding = f"no violation found{checked}" if checkers else "no checker ran that can find a violation"
-    prevented = replace_control_characters(describe_prevented_reads(result))
-    verdict = f"valid, but {prevented}" if prevented else "valid"
-    lines = [f"{verdict}: {_describe_how_much_was_tested(result, spec)}; {finding}"]
+    held = describe_held(result, names_checkers=spec.get("workload") not in list_names("front_ends"))
+    prevented = describe_prevented_reads(result)
+    headline = f"valid, but {prevented}: {held} ({scope})" if prevented else f"valid: {held} ({scope})"
     if (result.get("ops") or {}).get("ok") == 0:
-        lines = [
-            (
-                "valid, but nothing was tested: "
-                f"no client operation succeeded in this run of {_describe_how_much_was_tested(result, spec)}"
-            )
-        ]
+        headline = f"valid, but nothing was tested: no client operation succeeded ({scope})"
     if untested := describe_untested_failover(result):
-        lines[0] += f", but {replace_control_characters(untested)}"
+        headline += f", but {untested}"
     if unchecked := result.get("unchecked"):
-        lines[0] += f"; unchecked: {replace_control_characters(str(unchecked))}"
+        headline += f"; unchecked: {unchecked}"
+    lines = [replace_control_characters(headline)]
     if remark := result.get("reason"):
         lines.append(f"  weak evidence: {replace_control_characters(str(remark))}")
-    allowed, names = _count_by_severity([a for a in _collect_anomalies(result) if a.get("allowed")])
-    if allowed:
-        lines.append(
-            f"  allowed    {names}: {replace_control_characters(str(allowed[0].get('summary', '')))}"
-        )
-    return lines
+    allowed, counts = _count_by_severity([a for a in _collect_anomalies(result) if a.get("allowed")])
+    return lines + _label("allowed", allowed and f"{', '.join(counts)}: {allowed[0].get('summary', '')}")
 
 
 def _count_by_severity(
     anomalies: list[Mapping[str, Any]],
-) -> tuple[list[Mapping[str, Any]], str]:
-    """Return the anomalies sorted by severity, and a list of their counts such as `lost-write ×3,
-    duplicate ×1`.
-    """
+) -> tuple[list[Mapping[str, Any]], list[str]]:
+    """Return the anomalies sorted by severity, and the count of each name, such as `lost-write ×3`."""
     counts: Counter[str] = Counter()
     for anomaly in anomalies:
         counts[str(anomaly.get("name"))] += int(anomaly.get("affected") or 1)
     worst = sorted(anomalies, key=lambda a: severity_sort_key(str(a.get("name")), [a]))
-    return worst, ", ".join(f"{n} ×{counts[n]}" for n in dict.fromkeys(str(a.get("name")) for a in worst))
+    return worst, [f"{n} ×{counts[n]}" for n in dict.fromkeys(str(a.get("name")) for a in worst)]
 
 
-def _format_summary_of_invalid_run(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
-    worst, names = _count_by_severity([a for a in _collect_anomalies(result) if not a.get("allowed")])
+def _format_invalid(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
+    worst, counts = _count_by_severity([a for a in _collect_anomalies(result) if not a.get("allowed")])
+    failure = [f"  {replace_control_characters(text)}" for text in (why_not_recovered(result),) if text]
+    if not worst:
+        return ["invalid: a guarantee was violated", *failure]
+    meaning = collect_definitions(result).get(str(worst[0].get("name")))
     lines = [
-        f"invalid: {names or 'a guarantee was violated'}, in {_describe_how_much_was_tested(result, spec)}"
+        replace_control_characters(f"invalid: {counts[0]}" + (f": {meaning}" if meaning else "")),
+        *failure,
+        *format_anomaly(worst[0]),
+        *format_blame(worst[0]),
+        *format_cost(result, worst[0]),
+        *_label("needs", "; ".join(describe_needed_faults(result))),
     ]
-    if failure := why_not_recovered(result):
-        lines.append(f"  {replace_control_characters(failure)}")
-    if worst:
-        lines += format_anomaly(worst[0])
-        lines += format_blame(worst[0])
-        lines += format_cost(result, worst[0])
-        if needs := describe_needed_faults(result):
-            lines.append(f"  needs      {replace_control_characters('; '.join(needs))}")
-        advice = collect_advice(worst)
-        if read_advice(worst[0]):
-            # The advice for the anomaly above needs no heading.
-            lines += format_advice(advice.pop(0).advice)
-        lines += format_entries(advice, "  ")
-    again = result.get("repro") or (build_repro_command(spec) if spec.get("system") else None)
-    return [*lines, f"  reproduce  {replace_control_characters(str(again))}"] if again else lines
+    advice = collect_advice(worst)
+    if read_advice(worst[0]):
+        # The advice for the anomaly above needs no heading.
+        lines += format_advice(advice.pop(0).advice)
+    return [*lines, *_label("also found", ", ".join(counts[1:])), *format_entries(advice, "  ")]
 
 
 def format_blame(anomaly: Mapping[str, Any]) -> list[str]:
     """Return the line that names the cause of an anomaly of `result.json`, or no line if none is known."""
-    blame = summarize_blame(anomaly)
-    return [f"  blame      {replace_control_characters(blame)}"] if blame else []
+    return _label("blame", summarize_blame(anomaly))
 
 
 def format_cost(result: Mapping[str, Any], anomaly: Mapping[str, Any]) -> list[str]:
     """Return the line that says what the safe settings cost, or no line if they were not tried."""
-    cost = describe_safe_cost(result, anomaly)
-    return [f"  cost       {replace_control_characters(cost)}"] if cost else []
+    return _label("cost", describe_safe_cost(result, anomaly))
 
 
 def format_anomaly(anomaly: Mapping[str, Any]) -> list[str]:
@@ -217,22 +246,17 @@ def format_steps(anomaly: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def _format_inconclusive(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
+def _format_unknown(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[str]:
     reason = str(result.get("reason") or "the run was not checked")
     headline = why_not_recovered(result) or reason
-    others = reason.removeprefix(headline).removeprefix("; ")
-    lines = [
-        f"unknown: {replace_control_characters(headline)}",
-        *([f"  also       {replace_control_characters(others)}"] if others else []),
-        f"  checked    {_describe_how_much_was_tested(result, spec)}",
-    ]
-    again = str(result.get("repro") or (build_repro_command(spec) if spec.get("system") else ""))
     remedy = find_advice_for_unknown_verdict(
-        reason, of_file=not again, codes=result.get("reason_codes") or ()
+        reason, of_file=not _get_repro_command(result, spec), codes=result.get("reason_codes") or ()
     )
-    if remedy:
-        lines.append(f"  try        {remedy}")
-    return [*lines, f"  reproduce  {replace_control_characters(again)}"] if again else lines
+    return [
+        f"unknown: {replace_control_characters(headline)}",
+        *_label("also", reason.removeprefix(headline).removeprefix("; ")),
+        *_label("try", remedy),
+    ]
 
 
 def _collect_notes(result: Mapping[str, Any]) -> list[str]:
@@ -243,19 +267,21 @@ def _collect_notes(result: Mapping[str, Any]) -> list[str]:
     return [str(remark) for remark in (*answers, *(result.get("remarks") or ())) if remark]
 
 
-def _describe_how_much_was_tested(result: Mapping[str, Any], spec: Mapping[str, Any]) -> str:
-    """Describe how much the run tested: the number of operations, the faults that took effect, and the
-    noteworthy system states ("situations") that it reached.
-    """
-    ops = result.get("ops") or {}
-    total = sum(n for n in ops.values() if isinstance(n, int))
-    outcomes = ", ".join(f"{ops[name]:,} {name}" for name in OUTCOMES if name in ops)
-    parts = [f"{total:,} operations ({outcomes})"]
+def _describe_scope(result: Mapping[str, Any], spec: Mapping[str, Any]) -> str:
+    """Return the numbers of operations and of the faults that took effect, and what they ran on."""
+    ops = {outcome: n for outcome, n in (result.get("ops") or {}).items() if isinstance(n, int)}
+    total = sum(ops.values())
+    parts = [f"{total:,} operation{'s' * (total != 1)}"]
+    if not spec.get("system") and (others := [key for key in ("fail", "info") if ops.get(key)]):
+        # The outcomes show whether a history file was read as its author meant it.
+        parts[0] += f", including {' and '.join(f'{ops[key]:,} {OUTCOMES[key]}' for key in others)}"
     faults = (result.get("faults") or {}).get("bitten", 0)
     if faults or spec.get("system"):
-        parts.append(f"{faults} fault{'' if faults == 1 else 's'} that took effect")
-    if situations := select_reachable_situations(result):
-        parts.append(f"{sum(1 for n in situations.values() if n)} of {len(situations)} situations reached")
+        parts.append(format_count(faults, "fault") if faults else "no faults")
+    if versions := result.get("versions"):
+        parts.append(f"{Path(str(spec.get('system', ''))).stem} {', '.join(map(str, versions))}".strip())
+    if spec.get("system") and (backend := str(spec.get("backend") or "")):
+        parts.append("simulated" if is_simulated(backend) else f"on {backend}")
     return ", ".join(parts)
 
 

@@ -21,9 +21,13 @@ from ..harness.run.checking.verdict import UNRECOVERED
 MAX_MISSED_CONDITIONS = 3
 
 
-def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str, str]]:
+def describe_faults_reads_and_load(
+    result: Mapping[str, Any], *, verbose: bool = True, has_rows: bool = False
+) -> list[tuple[str, str]]:
     """Describe the faults, final reads and load of a run as (label, text) pairs, given the contents of its
     `result.json`. Results written by chaos 0.1 and 0.2 yield no pairs.
+
+    Without `verbose`, what went as planned is omitted. That includes the faults if they have their own rows.
     """
     try:
         tested = msgspec.convert(result.get("tested") or {}, Tested)
@@ -68,7 +72,9 @@ def describe_faults_reads_and_load(result: Mapping[str, Any]) -> list[tuple[str,
             "increase --set rate.max.ops, or give --rate a number"
         )
         lines.append(("warning", text))
-    return [(label, text) for label, text in lines if text]
+    is_all_read = not (tested.leaders_unread or any(each.unanswered for each in tested.final_reads.values()))
+    routine = {"faults": has_rows, "waited": True, "replicas": is_all_read}
+    return [(label, text) for label, text in lines if text and (verbose or not routine.get(label))]
 
 
 def select_reachable_situations(result: Mapping[str, Any]) -> dict[str, Any]:

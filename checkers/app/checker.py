@@ -32,6 +32,13 @@ class AppChecker(Checker):
     )
     settings = (*CHECK_SETTINGS, RECHECK_CONTRACT)
 
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        return {
+            "exactly-once": "no output of the application was lost or duplicated",
+            "at-least-once": "no output of the application was lost",
+            "at-most-once": "no output of the application was duplicated",
+        }.get(str(context.config.get("app.promise", "exactly-once")), "")
+
     def check(self, history: History, context: CheckContext) -> Result:
         from .last_activity import add_exit_remark
         from .verdict import check_app_history

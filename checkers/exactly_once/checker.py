@@ -48,6 +48,7 @@ class ExactlyOnceChecker(Checker):
     description = (
         "each input record contributes exactly once to the committed output, and transactions are atomic"
     )
+    held = "every input was processed exactly once"
     anomalies = ANOMALIES
 
     def check(self, history: History, context: CheckContext) -> Result:

@@ -70,6 +70,9 @@ class GroupChecker(Checker):
     )
     operations = OPERATIONS
 
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        return f"every record was processed {'exactly' if _needs_once(context) else 'at least'} once"
+
     def check(self, history: History, context: CheckContext) -> Result:
         seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
         every = parse_poll_cycles(history.operations)
@@ -121,7 +124,6 @@ class GroupChecker(Checker):
             doubts.insert(
                 0, f"0 records were delivered to members ({ok} of {len(every)} poll cycles succeeded)"
             )
-        needs_once = bool(context.config.get("group.once", False))
         return result_from_violations(
             "group",
             history,
@@ -138,7 +140,10 @@ class GroupChecker(Checker):
                 for partition, of in seen.partitions.items()
                 if of.final is not None
             },
-            allowed=frozenset()
-            if policy in EXACTLY_ONCE_POLICIES or needs_once
-            else frozenset({"consume-duplicate"}),
+            allowed=frozenset() if _needs_once(context) else frozenset({"consume-duplicate"}),
         )
+
+
+def _needs_once(context: CheckContext) -> bool:
+    config = context.config
+    return config.get("group.policy") in EXACTLY_ONCE_POLICIES or bool(config.get("group.once", False))

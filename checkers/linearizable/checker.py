@@ -124,6 +124,7 @@ class LinearizableChecker(Checker):
     has_beginning = True
     checked_results = ()
     description = "the operations on each key have a legal sequential order that respects real time"
+    held = "every operation appeared to take effect at one instant, so the history is linearizable"
     anomalies = ANOMALIES
     models: Mapping[str, str] = {
         **{name: known.description for name, known in MODELS.items()},

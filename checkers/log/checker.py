@@ -110,6 +110,13 @@ class LogChecker(Checker):
     operations = OPERATIONS
     anomalies = ANOMALIES
 
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        if not result.measures or result.anomalies:
+            return ""
+        if _is_compacted(context):
+            return "all readers saw the same records in the same order"
+        return "no acknowledged record was lost, duplicated or reordered"
+
     def check(self, history: History, context: CheckContext) -> Result:
         if is_http_input(context.config):
             # The `send` operations of this run are HTTP requests, which write to no log.
@@ -123,7 +130,7 @@ class LogChecker(Checker):
         grace = GracePeriods(context.config)
         findings = find_anomalies(seen, grace.abort_ms, retention_ms=get_lifetime_ms(context.config))
         findings += find_hidden_skips(seen, context.config)
-        is_compacted = context.foreign and "compact" in str(context.config.get("log.cleanup.policy", ""))
+        is_compacted = _is_compacted(context)
         if is_compacted:
             findings = [finding for finding in findings if finding.name not in _COMPACTED]
         if "app.input" in context.config:
@@ -172,6 +179,10 @@ class LogChecker(Checker):
                 result, "log        lost and skipped records were not checked: the topic is compacted"
             )
         return result
+
+
+def _is_compacted(context: CheckContext) -> bool:
+    return context.foreign and "compact" in str(context.config.get("log.cleanup.policy", ""))
 
 
 def find_anomalies(

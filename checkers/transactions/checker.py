@@ -140,6 +140,11 @@ class ElleChecker(Checker):
         STRICT_TYPES,
     )
 
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        if get_data_model(context) == "kafka":
+            return "" if result.anomalies else "every transaction was atomic, and no aborted record was read"
+        return f"no transaction violated the isolation level {get_consistency_model(context)}"
+
     def check(self, history: History, context: CheckContext) -> Result:
         model = get_data_model(context)
         if model == "kafka":

@@ -87,6 +87,11 @@ class Checker(ABC):
 
     The definition is a sentence, or a `Row` for an anomaly that is not in the built-in table.
     """
+    held: str = ""
+    """What a `valid` result without anomalies shows, in the past tense: `no acknowledged write was lost`.
+
+    It follows the verdict of a run. Without it, the verdict only names the checker.
+    """
     can_fail: bool = True
     """False if the checker never reports a violation. A `valid` verdict then does not name it."""
     models: Mapping[str, str] = {}
@@ -124,6 +129,12 @@ class Checker(ABC):
         """Check the history and return the result. Raises `UserError` if this checker does not support the
         history.
         """
+
+    def describe_held(self, result: Result, context: CheckContext) -> str:
+        """Return what a conclusive `valid` result shows, or an empty string. Override this method if that
+        depends on the settings, or if something holds in spite of the anomalies that they allow.
+        """
+        return "" if result.anomalies else self.held
 
     def validate(self, config: Mapping[str, Any]) -> None:
         """Validate this checker's settings before a run starts. Raises `UserError` for invalid values."""

@@ -168,6 +168,14 @@ class FaultKind:
     """Template that describes the fault in the past tense, such as `{who} {was} killed`."""
     ends: str = ""
     """Template that describes the end of the fault, such as `{who} {is} started again`."""
+    label: str = ""
+    """Template that names the fault in a list, before its duration, such as `{who} killed and down`."""
+    strikes_once: bool = False
+    """True if the fault is a single event, so that its label has no duration."""
+
+    def get_label_template(self, params: Mapping[str, Any]) -> str:
+        """Return the template that names the fault in a list. It may end with a remark in parentheses."""
+        return self.label or self.get_start_template(params).replace("{who} {is} ", "{who} ")
 
     def get_start_template(self, params: Mapping[str, Any]) -> str:
         """Return the message template that describes the start of the fault in reports. Override this

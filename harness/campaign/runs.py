@@ -110,6 +110,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """The anomalies that the settings permit, but that the run did not show."""
     impact: Impact | msgspec.UnsetType = msgspec.UNSET
     """The loss, the outages and the latency."""
+    held: str | msgspec.UnsetType = msgspec.UNSET
+    """What held in a valid run, in the words of its first checker."""
 
 
 def describe_unrecovered_run(name: object, reason: str | None) -> str:
@@ -146,6 +148,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         unproven=result.unproven,
         not_shown=result.not_shown,
         impact=result.impact,
+        held=result.main_claim or msgspec.UNSET,
     )
 
 

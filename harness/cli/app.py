@@ -240,6 +240,7 @@ EXCLUDED_FIELDS = frozenset(
     defaults={"--jobs": "all cores in simulation, and otherwise 1"},
     has_test=True,
 )
+@options.add_verbose_option
 @options.add_debug_option
 def command(
     program: str, given: dict[str, Any], series: SeriesOptions, explore: str | None = None, **app: Any

@@ -178,6 +178,7 @@ def print_models(context: click.Context, option: click.Parameter, wanted: bool) 
 )
 @options.settings
 @options.add_json_option
+@options.add_verbose_option
 @options.add_debug_option
 @mapping_options.add_mapping_options
 def command(

@@ -19,7 +19,7 @@ SHARED_SECTIONS = {
         "--jobs --executor --fail-fast --shard --resume"
     ),
     "Investigation": "--why --trace --verify-determinism",
-    "Output": "--out --keep --junit --json",
+    "Output": "--out --keep --junit --json --verbose",
 }
 """Section title -> its options, separated by spaces. Used by every command that has these options."""
 

@@ -57,6 +57,21 @@ def is_debug_flag_set() -> bool:
     return bool(click.get_current_context().meta.get("chaos.debug"))
 
 
+def add_verbose_option(command: F) -> F:
+    """Accept `--verbose` for a command that prints the result of one run."""
+
+    def store(context: click.Context, option: click.Parameter, given: bool) -> None:
+        context.meta["chaos.verbose"] = given
+
+    text = "Print every fault of a run, and the details that otherwise only its report has."
+    return click.option("--verbose", is_flag=True, expose_value=False, callback=store, help=text)(command)
+
+
+def is_verbose() -> bool:
+    context = click.get_current_context(silent=True)
+    return bool(context and context.meta.get("chaos.verbose"))
+
+
 def with_out_option(help: str) -> Callable[[F], F]:
     path = click.Path(path_type=Path)
     return click.option("--out", type=path, default=DEFAULT_ROOT, show_default=True, help=help)

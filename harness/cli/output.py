@@ -18,6 +18,7 @@ from ..campaign.tally import Summary
 from ..run.execution.run_secrets import mask_secrets_in_spec
 from ..run.stored.outcome import Outcome
 from ..run.stored.stored_code import load_system_safely
+from .options import is_verbose
 
 
 def print_models(specs: Iterable[Spec]) -> None:
@@ -46,6 +47,7 @@ def print_run_summary(outcome: Outcome, report: Path | None) -> None:
             msgspec.to_builtins(mask_secrets_in_spec(outcome.spec)),
             report,
             colour=sys.stdout.isatty() and not os.environ.get("NO_COLOR"),
+            verbose=is_verbose(),
         )
         click.echo(summary)
     except Exception as error:

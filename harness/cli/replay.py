@@ -67,6 +67,7 @@ from .unused_options import warn_about_ineffective_flags
     notes=dict.fromkeys(("--jobs", "--budget"), "It applies to the simulations that prepare --system."),
     defaults={"--budget": "10m"},
 )
+@options.add_verbose_option
 @options.add_debug_option
 def command(
     run: Path,

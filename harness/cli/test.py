@@ -82,6 +82,7 @@ if TYPE_CHECKING:
     },
     has_test=True,
 )
+@options.add_verbose_option
 @options.add_debug_option
 def command(
     given: dict[str, Any],
@@ -274,7 +275,7 @@ def run_many_seeds(
         click.echo(format_summary_json(summary))
     else:
         print_models([spec])
-        click.echo(format_campaign_summary(summary))
+        click.echo(format_campaign_summary(summary, verbose=options.is_verbose()))
         _print_expectation(describe_expectation(summary, expect))
     series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, expect, omitted))
     if engine.interrupted and omitted:

@@ -4,18 +4,25 @@ only for explanations, never for verdicts.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from ..api.fault_kind import FaultKind, fault_kinds, get_fault_kind
-from ..api.formatting import describe_node_selector, format_seconds, join_names_as_english_list
+from ..api.formatting import (
+    describe_node_selector,
+    format_duration,
+    format_seconds,
+    join_names_as_english_list,
+)
 from ..api.history.history import History
 from ..api.history.ops import Op
 
 NOTABLE_DELAY_NS = 10_000_000
 """An injection that takes less time than this is described as an instant."""
+_ROLE = re.compile(r"(leader|controller|coordinator)(\([^()]*\))?")
 
 
 class Outage(msgspec.Struct, frozen=True):
@@ -38,6 +45,7 @@ class Outage(msgspec.Struct, frozen=True):
     params: tuple[tuple[str, object], ...] = ()
     injecting_ns: int = 0
     healing_ns: int = 0
+    selector: str = ""
 
     @property
     def earliest_start(self) -> int:
@@ -141,11 +149,35 @@ def _build_outage_from_fault_event(op: Op, injecting_ns: int) -> Outage:
         links=frozenset((str(a), str(b)) for a, b in links) if isinstance(links, list) else frozenset(),
         params=tuple(sorted(params.items())) if isinstance(params, dict) else (),
         injecting_ns=injecting_ns,
+        selector=str(op.value.get("selector", "")),
     )
 
 
 def describe_fault_start(outage: Outage) -> str:
     """Describe the start of a fault, for example `b1 and b2 are paused`."""
+    targets, params = _resolve_targets(outage)
+    return _fill_fault_description_template(
+        outage.fault_kind_definition.get_start_template(params), targets, params
+    )
+
+
+def label_fault(outage: Outage) -> str:
+    """Name a fault with its targets and its duration, for example `leader b1 paused for 5 s`."""
+    kind = outage.fault_kind_definition
+    targets, params = _resolve_targets(outage)
+    if len(targets) == 1 and (role := _ROLE.fullmatch(outage.selector)):
+        targets = (f"{role[1]} {targets[0]}",)
+    text = _fill_fault_description_template(kind.get_label_template(params), targets, params)
+    ms = 0 if outage.end is None else (outage.end - outage.earliest_start) / 1e6
+    if kind.changes_cluster or kind.strikes_once or ms < 1:
+        return text
+    length = f"{ms / 1000:.1f} s" if 100 <= ms < 600_000 else format_duration(round(ms))
+    name, bracket, remark = text.rpartition(" (") if text.endswith(")") else (text, "", "")
+    return f"{name} for {length}{bracket}{remark}"
+
+
+def _resolve_targets(outage: Outage) -> tuple[tuple[str, ...], dict[str, Any]]:
+    """Return the targets and the parameters with which a fault is described."""
     params = {p.name: p.default for p in outage.fault_kind_definition.parameters} | dict(outage.params)
     if "(" in str(params.get("to", "")) and outage.links:
         # The resolved node names are more informative than the selector.
@@ -155,9 +187,7 @@ def describe_fault_start(outage: Outage) -> str:
         # If the selector named all nodes, only the links show how they were divided.
         far = outage.find_unreachable_peers(targets[0], targets)
         targets = tuple(name for name in targets if name not in far)
-    return _fill_fault_description_template(
-        outage.fault_kind_definition.get_start_template(params), targets, params
-    )
+    return targets, params
 
 
 def describe_fault_end(outage: Outage) -> str:

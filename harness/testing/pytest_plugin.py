@@ -339,7 +339,7 @@ def format_failure_message(summary: Summary, expectation: str | None = None) -> 
         parts.append(_format_stored_run_summary(Path(worst[0].dir or "")))
         parts += [format_one_line_run_result(run) for run in worst[1:10]]
     if len(summary.runs) > 1:
-        parts.append(format_campaign_summary(summary))
+        parts.append(format_campaign_summary(summary, verbose=False))
     # pytest copies the message into files, such as its JUnit report.
     return click.unstyle("\n".join(part for part in parts if part))
 

@@ -102,7 +102,7 @@ def test_increments_are_reported_as_inferred_and_can_be_overridden(simulate: Sim
     run = simulate("total_never_adds", sum="$.total")
     assert "as increments that chaos adds up (inferred: --totals)" in recheck(run)[1]
     code, output = recheck(run, "--totals", "running")
-    assert (code, output.split(",")[0]) == (1, "invalid: lost-output ×12")
+    assert (code, output.split(": ")[:2]) == (1, ["invalid", "lost-output ×12"])
     assert WARM_UP in output
 
 
@@ -154,7 +154,7 @@ def test_dead_letters_are_counted_as_ignored_until_a_contract_decodes_them(simul
     assert "20 of 200 output records ignored" in recheck(run)[1]
     assert recheck(run, "--contract", write_contract(ROUTER.replace("EVERY", "10")))[0] == 0
     code, output = recheck(run, "--contract", write_contract(ROUTER.replace("EVERY", "5")))
-    assert (code, output.split(",")[0]) == (1, "invalid: unexpected-output ×20")
+    assert (code, output.split(": ")[:2]) == (1, ["invalid", "unexpected-output ×20"])
     assert "--contract contract.py" in output
 
 

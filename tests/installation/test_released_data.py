@@ -29,9 +29,11 @@ def call(*words: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.long
 def test_a_run_is_checked_and_reported(data: Path) -> None:
-    run = call("check", "run")
+    run = call("check", "run", "--verbose")
     assert run.returncode == 1, run.stdout
-    assert run.stdout.startswith("invalid: duplicate ×2, in 465 operations (463 ok, 2 fail, 0 info)")
+    assert run.stdout.startswith("invalid: duplicate ×2: ")
+    assert "also found" not in run.stdout
+    assert "  operations 463 successful, 2 failed, 0 with an unknown outcome\n" in run.stdout
     assert call("report", "run").returncode == 0
     assert "was sent once by process 0" in (data / "run" / "report.html").read_text()
 

@@ -180,6 +180,7 @@ def test_the_same_advice_is_shown_once_and_other_advice_below_its_anomaly() -> N
         "  measured   3 of 4 commits in b",
         "  cause      it commits early",
         "  change     commit later",
+        "  also found doubled-output ×1",
         "  advice for doubled-output:",
         "    change     use transactions",
     ]

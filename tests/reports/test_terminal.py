@@ -22,16 +22,32 @@ def anomaly(name: str, sentence: str, **fields: Any) -> dict[str, Any]:
     return {"name": name, "summary": sentence, "ops": [1], **fields}
 
 
-def test_valid_is_one_line_of_what_was_checked_and_how_hard_it_was_tried() -> None:
-    assert format_run_summary(RESULT, {}, None) == (
-        "valid: 2,442 operations (2,406 ok, 19 fail, 17 info), 4 faults that took effect, "
-        "1 of 2 situations reached; no violation found by log"
+def test_valid_is_one_line_of_what_held_and_how_hard_it_was_tried() -> None:
+    result = RESULT | {"held": {"log": "no record was lost"}}
+    assert (
+        format_run_summary(result, {"system": "broker", "backend": "sim"}, None)
+        == "valid: no record was lost (2,442 operations, 4 faults, simulated)"
+    )
+
+
+def test_verbose_adds_the_outcomes_the_checkers_and_the_situations() -> None:
+    assert format_run_summary(RESULT, {"system": "broker"}, None, verbose=True).splitlines() == [
+        "valid: no violation found by log (2,442 operations, 4 faults)",
+        "  operations 2,406 successful, 19 failed, 17 with an unknown outcome",
+        "  checkers   log",
+        "  situations 1 of 2 reached: leader-change",
+    ]
+
+
+def test_a_history_file_is_not_called_simulated_and_shows_its_outcomes() -> None:
+    assert format_run_summary(RESULT | {"faults": {}}, {"system": "", "backend": "sim"}, None).endswith(
+        "(2,442 operations, including 19 failed and 17 with an unknown outcome)"
     )
 
 
 def test_valid_says_if_no_checker_could_have_failed() -> None:
     result = RESULT | {"results": [{"checker": "availability", "verdict": "valid"}]}
-    assert format_run_summary(result, {}, None).endswith("; no checker ran that can find a violation")
+    assert format_run_summary(result, {}, None).startswith("valid: no checker ran that can find a violation")
 
 
 def test_invalid_lists_the_worst_first_with_a_repro() -> None:
@@ -41,10 +57,12 @@ def test_invalid_lists_the_worst_first_with_a_repro() -> None:
         anomaly("duplicate", "y twice"),
     ]
     result = RESULT | {"verdict": "invalid", "results": [{"checker": "log", "anomalies": found}]}
-    lines = format_run_summary(result, {}, Path("chaos-runs/latest/report.html")).splitlines()
-    assert lines[0].startswith("invalid: lost-write ×1, duplicate ×2, in 2,442 operations")
+    lines = format_run_summary(result, {"system": "a"}, Path("chaos-runs/latest/report.html")).splitlines()
+    assert lines[0].startswith("invalid: lost-write ×1: an acknowledged record is missing")
     assert lines[1:] == [
         "  42 is gone",
+        "  also found duplicate ×2",
+        "  tested     2,442 operations, 4 faults",
         "  reproduce  chaos test --workload produce --nemesis kill --seed 17 --set acks=1",
         "  report     chaos-runs/latest/report.html",
     ]
@@ -53,7 +71,9 @@ def test_invalid_lists_the_worst_first_with_a_repro() -> None:
 def test_permitted_anomalies_are_not_counted() -> None:
     found = [anomaly("lost-write", "allowed", allowed=True), anomaly("duplicate", "x twice")]
     result = RESULT | {"verdict": "invalid", "results": [{"checker": "log", "anomalies": found}]}
-    assert format_run_summary(result, {}, None).startswith("invalid: duplicate ×1,")
+    text = format_run_summary(result, {}, None)
+    assert text.startswith("invalid: duplicate ×1: ")
+    assert "lost-write" not in text
 
 
 def test_unknown_gives_the_reason_and_advice() -> None:

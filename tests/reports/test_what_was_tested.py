@@ -19,7 +19,7 @@ DEFAULTS = {"log.cleanup.policy": "delete", "log.retention.ms": -1, "log.retenti
 @pytest.mark.long
 def test_the_report_of_eos(tmp_path: Path) -> None:
     options = ["--workload", "eos", "--nemesis", "none", "--time-limit", "1", "--out", str(tmp_path)]
-    assert " of 21 situations reached" in CliRunner().invoke(chaos, ["test", *options]).stdout
+    assert " of 21 reached" in CliRunner().invoke(chaos, ["test", "--verbose", *options]).stdout
     page = (tmp_path / "latest" / "report.html").read_text()
     assert "each input is processed exactly once" in page
     assert '<p class="headline" id="subject"><b>Tested on a model:</b> the bundled broker avoids' in page
@@ -63,4 +63,4 @@ def test_a_situation_that_was_reached_always_counts() -> None:
         "situations": {"a": 1, "b": 0, "c": 0},
         "tested": {"unreachable": ["a", "b"]},
     }
-    assert "1 of 2 situations reached" in format_run_summary(result, {}, None)
+    assert "situations 1 of 2 reached: a" in format_run_summary(result, {}, None, verbose=True)

@@ -16,6 +16,7 @@ from ...api.topology import Link
 
 class AdvanceTime(FaultKind):
     name = ADVANCE_TIME
+    strikes_once = True
     description = (
         "move the wall clocks of all nodes and clients forward, together and for good, whatever the selector"
     )

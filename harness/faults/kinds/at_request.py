@@ -47,6 +47,7 @@ class _Strike:
 
 class AtRequest(FaultKind):
     name = "at-request"
+    strikes_once = True
     description = "fail the next request of one shape between two services of a Compose project"
     needs = frozenset({"links"})
     parameters = (

@@ -165,6 +165,7 @@ class Corruption(FaultKind):
 
 class BitFlip(Corruption):
     name = "bit-flip"
+    strikes_once = True
     description = "stop the node, flip one bit in one of its files, and restart it"
     begins = "{who} restart{s} with a flipped bit in a file"
     befell = "{who} had a bit flipped in a file"
@@ -191,6 +192,7 @@ class BitFlip(Corruption):
 
 class Truncate(Corruption):
     name = "truncate"
+    strikes_once = True
     description = "stop the node, cut off the end of one of its files, and restart it"
     begins = "{who} restart{s} with a truncated file"
     befell = "{who} had a file truncated"
@@ -211,6 +213,7 @@ class Truncate(Corruption):
 
 class RestoreOldFile(Corruption):
     name = "restore-old-file"
+    strikes_once = True
     description = "stop the node, replace one of its files with an earlier copy, and restart it"
     parameters = (FILES, GRACEFUL, AGE)
     begins = "{who} restart{s} with an old copy of a file"

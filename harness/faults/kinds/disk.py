@@ -39,6 +39,7 @@ class DiskFull(FaultKind):
 
 class SlowDisk(FaultKind):
     name = "slow-disk"
+    label = "the disk of {who} is slow ({latency_ms:.10g} ms)"
     description = "add latency to every fsync"
     parameters = (
         Parameter("latency_ms", 100.0, "Delay added to every fsync.", minimum=0, label="{} ms"),

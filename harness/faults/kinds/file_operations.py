@@ -186,6 +186,7 @@ class _Error(NamedTuple):
 
 class DiskError(_AtOperation):
     name = "disk-error"
+    strikes_once = True
     description = "fail one write, read or fsync with EIO, then restart the node, which may have stopped"
     operations = ("write", "fsync", "read")
     parameters = (

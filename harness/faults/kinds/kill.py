@@ -21,6 +21,7 @@ class Kill(FaultKind):
     leaves: TargetState = "stopped"
     state = "down"
     begins = "{who} {is} killed"
+    label = "{who} killed and down"
     befell = "{who} {was} killed"
     ends = "{who} {is} started again"
 
@@ -69,6 +70,7 @@ class Stop(Kill):
     )
     aimed_at = "nodes"
     begins = "{who} {is} asked to shut down"
+    label = "{who} shut down"
     befell = "{who} {was} stopped"
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:
@@ -92,6 +94,7 @@ class Power(Kill):
     forgets = True
     state = "without power"
     begins = "{who} lose{s} power"
+    label = "{who} without power"
     befell = "{who} lost power"
 
     async def begin(self, fault: ActiveFault) -> Evidence:
@@ -124,6 +127,7 @@ class Wipe(Kill):
     aimed_at = "nodes"
     forgets = True
     begins = "{who} lose{s} all data on disk"
+    label = "{who} wiped and down"
     befell = "{who} lost all data on disk"
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:

@@ -130,6 +130,7 @@ class Slow(_LinkDegradation):
 
 class Flaky(_LinkDegradation):
     name = "flaky"
+    label = "the network of {who} is unreliable"
     description = "drop packets or limit the bandwidth of network links"
     parameters = (
         _make_probability_parameter(
@@ -149,6 +150,7 @@ class Flaky(_LinkDegradation):
 
 class Datagrams(_LinkDegradation):
     name = "datagrams"
+    label = "the datagrams of {who} are lost, repeated or reordered"
     description = "drop, duplicate or reorder UDP datagrams; TCP streams are not affected"
     parameters = (
         _make_probability_parameter("loss", "Probability that a datagram is lost."),

@@ -63,6 +63,7 @@ class Replace(FaultKind):
     )
     changes_cluster = True
     begins = "{who} {is} lost, and {is} replaced"
+    label = "{who} lost and replaced"
     ends = "{who} come{s} back in place of the spare{plural}"
 
     def select_targets(self, fault: ActiveFault) -> tuple[str, ...]:

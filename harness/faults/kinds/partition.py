@@ -17,6 +17,14 @@ from ...api.topology import Link, Topology, get_network_links_between_hosts
 
 HOW = {"drop": "", "reject": ", connections are refused", "hold": ", messages are held back"}
 ONE_WAY = {"both": "", "in": " (incoming traffic only)", "out": " (outgoing traffic only)"}
+PACKETS = {"drop": "packets dropped", "reject": "connections reset", "hold": "packets held"}
+LABELS = {
+    "isolate": "{who} cut off from the cluster",
+    "peers": "{who} cut off from peers",
+    "clients": "{who} cut off from the clients",
+    "halves": "{who} split from the other nodes",
+    "sides": "{who} and half of the clients split from the rest",
+}
 
 
 class Partition(FaultKind):
@@ -88,6 +96,16 @@ class Partition(FaultKind):
             case "sides":
                 return f"the network is split, {{who}} and half of the clients on one side{how}"
         return f"the network is cut in the shape of a {{shape}} around {{who}}{how}"
+
+    def get_label_template(self, params: Mapping[str, Any]) -> str:
+        cut = LABELS.get(params["shape"], "network cut into a {shape} around {who}")
+        if params["to"]:
+            cut = f"{{who}} cut off from {describe_node_selector(str(params['to']))}"
+        elif params["clients"] and params["shape"] != "clients":
+            cut += " and the clients" if "from" in cut else ", without clients"
+        has_direction = params["to"] or params["shape"] in LABELS
+        way = {"in": "incoming ", "out": "outgoing "}.get(params["direction"], "") if has_direction else ""
+        return f"{cut} ({way}{PACKETS.get(params['how'], params['how'])})"
 
     def select_links(self, fault: ActiveFault) -> tuple[Link, ...]:
         """Return the network links that this partition cuts. If the fault's `to` parameter names nodes,

@@ -49,6 +49,7 @@ class DelayRequest(FaultKind):
     """
 
     name = REQUEST_DELAY
+    strikes_once = True
     description = "delay each sender's next request of one type, so that its retry overtakes it"
     parameters: tuple[Parameter, ...] = (
         REQUEST,

@@ -173,6 +173,14 @@ class RunResult(msgspec.Struct, kw_only=True):
     """The signatures of the wrong replies that are only remarks until the anomalies are accepted."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that the run did not show."""
+    held: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
+    """What held in a valid run, in words, by checker. A checker that tested too little has no entry."""
+
+    @property
+    def main_claim(self) -> str:
+        """What held according to the first checker, which is the workload's own, or an empty string."""
+        is_proven = self.verdict is Verdict.VALID and not (self.unread_because or self.unchecked)
+        return self.held.get(self.results[0].checker, "") if self.held and is_proven else ""
 
     @property
     def is_unrecovered(self) -> bool:
@@ -251,6 +259,13 @@ def compute_verdict(
         results = [doubt_timed_anomalies(result) for result in results]
     results = drop_symptoms_across(results)
     has_anomaly = any(result.verdict is Verdict.INVALID for result in results)
+    # A violation may hide or explain others, so nothing is claimed after one, even if it is accepted.
+    held = {
+        name: claim
+        for name, checker, result in zip(checkers, judges, results, strict=True)
+        if result.verdict is Verdict.VALID and not (has_anomaly or result.thin)
+        if (claim := checker.describe_held(result, context))
+    }
     if signs:
         results = sign_results(results, context.workload, history, accepted)
     masked: set[str] = set()
@@ -326,6 +341,7 @@ def compute_verdict(
         is_overloaded=context.is_overloaded or msgspec.UNSET,
         unproven=unproven or msgspec.UNSET,
         masked=tuple(sorted(masked)) or msgspec.UNSET,
+        held=held if held and verdict is Verdict.VALID and not thin else msgspec.UNSET,
         remarks=tuple(remarks),
     )
 

@@ -31,7 +31,7 @@ def check(*calls: dict[str, Any], model: str = "kv", **options: Any) -> Any:
     [
         ("same-version-twice.jsonl --model kv", 2, "--check-field put/Input.Version=condition (invalid)"),
         ("same-version-twice.jsonl --model kv --check-field put/Input.Version=condition", 1, "(condition 1)"),
-        ("same-version-twice.jsonl --model kv --ignore-field put/Input.Version", 0, "by linearizable\n"),
+        ("same-version-twice.jsonl --model kv --ignore-field put/Input.Version", 0, "operations)\n"),
         ("append-returns-old.jsonl --model kv --strict", 2, "'append' may return the previous value"),
         (
             "append-returns-old.jsonl --model kv --check-field append/result=previous",
@@ -44,16 +44,16 @@ def check(*calls: dict[str, Any], model: str = "kv", **options: Any) -> Any:
         ("server-history.json --model kv", 2, "--field outcome=result --outcome result:duplicate=MEANING"),
         ("server-history.json --model kv --field outcome=result --outcome result:duplicate=skip", 0, "valid"),
         ("timeout-as-fail.edn --model register", 1, "its error 'timeout' suggests"),
-        ("timeout-as-fail.edn --model register --field error=error", 0, "1 info"),
+        ("timeout-as-fail.edn --model register --field error=error", 0, "1 with an unknown outcome"),
         ("kafka-read-beyond.edn --checker log", 3, "2 acknowledged records were never read"),
         ("kafka-read-beyond.edn --checker log --set auto.offset.reset=earliest", 1, "lost-write"),
         ("kafka-read-beyond.edn --checker log --set auto.offset.reset=latest", 0, "valid"),
-        ("client-name-becomes-read-value.jsonl --model register", 0, "by linearizable\n"),
+        ("client-name-becomes-read-value.jsonl --model register", 0, "operations)\n"),
         (
             "one-field-two-roles.csv --model cas-register --field argument=value --field expected=prev "
             "--field new=value",
             0,
-            "by linearizable\n",
+            "operations)\n",
         ),
     ],
 )
@@ -70,7 +70,11 @@ def test_an_unchecked_field_is_in_the_verdict_line_until_it_is_ignored(tmp_path:
         "\n".join(json.dumps({"start": 2 * n, "end": 2 * n + 1, **one}) for n, one in enumerate(calls))
     )
     command = ("check", path, "--model", "register")
-    assert invoke(*command).output.splitlines()[0].endswith("by linearizable; unchecked: 'ttl' of put")
+    assert (
+        invoke(*command)
+        .output.splitlines()[0]
+        .endswith("no violation found by linearizable (12 operations); unchecked: 'ttl' of put")
+    )
     summary = json.loads(invoke(*command, "--json").stdout)
     assert summary["mapping"]["unchecked"] == ["put/ttl"]
     assert summary["runs"][0]["reason"] == "unchecked: 'ttl' of put"

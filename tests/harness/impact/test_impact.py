@@ -196,7 +196,7 @@ def test_loss_is_counted_once_and_for_each_fault():
     anomaly = Anomaly(name="lost-write", summary="", ops=(), affected=len(lost), writes=lost)
     results = [Result(checker=name, verdict=Verdict.INVALID, anomalies=(anomaly,)) for name in ("set", "log")]
     loss = measure_loss(history, results, measure_service(history))
-    assert describe_loss(loss) == "41 writes lost (up to 31 or 3.0 s of writes in one fault)"
+    assert describe_loss(loss) == "41 writes lost in total (up to 31 or 3.0 s of writes in one fault)"
 
 
 @pytest.mark.parametrize(

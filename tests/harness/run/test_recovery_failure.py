@@ -46,7 +46,7 @@ def test_a_cluster_that_still_fails_is_the_headline_with_its_error() -> None:
     for _ in range(20):
         story.say(1, "invoke", "final-read").say(1, "fail", "final-read")
     story.ops[-1] = msgspec.structs.replace(story.ops[-1], error="stream not found")
-    headline, others, _, advice, _ = summarize(story, "set")
+    headline, others, advice, _, _ = summarize(story, "set")
     assert headline == f"unknown: {NOT_RECOVERED}; the last 'final-read' failed with: stream not found"
     assert "none of 20 'final-read' operations succeeded" in others
     assert "node logs" in advice
@@ -54,7 +54,7 @@ def test_a_cluster_that_still_fails_is_the_headline_with_its_error() -> None:
 
 
 def test_a_cluster_that_served_the_final_reads_may_only_have_been_slow() -> None:
-    headline, _, _, advice, _ = summarize(Story().adds(20).read(SEEN), "bag-set")
+    headline, _, advice, _, _ = summarize(Story().adds(20).read(SEEN), "bag-set")
     assert headline == f"unknown: {NOT_RECOVERED}"
     assert "recovery.timeout.ms" in advice
 

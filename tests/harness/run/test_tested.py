@@ -95,12 +95,12 @@ def test_text_json_and_html_name_the_faults_and_those_that_never_fired(tmp_path:
     outcome = execute_spec(spec, root=tmp_path)
     assert outcome.folder is not None
 
-    text = format_run_summary(msgspec.to_builtins(outcome.result), msgspec.to_builtins(outcome.spec), None)
-    assert text.splitlines()[1].startswith("  measured   no write lost; no write outage")
-    assert text.splitlines()[2:] == [
-        "  faults     kill ×2 (n2 ×2)",
-        "  untested   pause never fired (1 scheduled)",
-    ]
+    stored = msgspec.to_builtins(outcome.result), msgspec.to_builtins(outcome.spec)
+    untested = "  untested   pause never fired (1 scheduled)"
+    assert untested in format_run_summary(*stored, None).splitlines()
+    text = format_run_summary(*stored, None, verbose=True)
+    assert "\n  loss       no write lost\n  outages    no write outage" in text
+    assert f"\n  faults     kill ×2 (n2 ×2)\n{untested}\n" in text
     (run,) = json.loads(format_summary_json(summarize_runs([summarize_run(outcome)])))["runs"]
     assert run["tested"]["faults"] == {
         "kill": {"scheduled": 2, "fired": 2, "effective": 2, "targets": {"n2": 2}},
@@ -108,8 +108,7 @@ def test_text_json_and_html_name_the_faults_and_those_that_never_fired(tmp_path:
     }
     twice = format_campaign_summary(summarize_runs([summarize_run(outcome)] * 2)).splitlines()
     assert twice[1:3] == ["faults: kill ×4 (n2 ×4)", "untested: pause never fired (2 scheduled)"]
-    assert build_report_template_data(read_run_directory(outcome.folder)).tested == [
-        ("measured", text.splitlines()[1].removeprefix("  measured   ")),
+    assert build_report_template_data(read_run_directory(outcome.folder)).tested[-2:] == [
         ("faults", "kill ×2 (n2 ×2)"),
         ("untested", "pause never fired (1 scheduled)"),
     ]

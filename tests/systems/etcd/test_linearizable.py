@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,8 @@ LEADER = "leader(etcd)"
 def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Path, workload: str) -> None:
     code, output = run(tmp_path, "etcd", workload, cut_off(LEADER))
     assert code == 0, output
-    assert "1 of 1 situations reached" in output
+    [count] = json.loads((tmp_path / "latest" / "result.json").read_text())["situations"].values()
+    assert count > 0
     ops = read_history(tmp_path / "latest" / "history.jsonl").ops
     pinned = {
         (op.extra["final_at"], op.extra["node"]) for op in ops if op.type == "ok" and "final_at" in op.extra

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import json
 from pathlib import Path
 
 import pytest
@@ -24,7 +25,8 @@ pytestmark = [
 def test_a_leader_that_is_cut_off_acknowledges_nothing_that_is_lost(tmp_path: Path, workload: str) -> None:
     code, output = run(tmp_path, "zookeeper", workload, cut_off("leader(zookeeper)"))
     assert code == 0, output
-    assert "1 of 1 situations reached" in output
+    [count] = json.loads((tmp_path / "latest" / "result.json").read_text())["situations"].values()
+    assert count > 0
 
 
 @pytest.mark.campaign
