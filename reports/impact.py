@@ -9,6 +9,7 @@ import msgspec
 
 from ..harness.api.formatting import format_count, join_names_as_english_list
 from ..harness.api.impact import Impact, Loss, Measure, Outage
+from ..harness.api.real_defaults import OPTION
 from ..harness.api.settings import format_setting_value
 
 NOT_MEASURED = "not measured"
@@ -103,9 +104,12 @@ def list_figures(impact: Impact, *, has_rows: bool, verbose: bool = False) -> li
 def list_time_caveats(impact: Impact) -> list[tuple[str, str]]:
     """Return the labelled lines that say why the times of a run differ from those of a real cluster."""
     lines = []
-    if impact.timeouts and impact.faults:
-        option = f"; {impact.real_timeouts} restores the real ones" if impact.real_timeouts else ""
-        lines.append(("times", f"measured with shortened timeouts{option}"))
+    if impact.faults and impact.defaults:
+        shortened = "shortened timeouts" if impact.timeouts else "some settings changed for testing"
+        lines.append(("times", f"measured with {shortened}; {OPTION} restores the real ones"))
+    elif impact.faults and impact.timeouts:
+        timeouts = ", ".join(f"{name}={ms}" for name, ms in impact.timeouts.items())
+        lines.append(("times", f"measured with shortened timeouts: {timeouts}"))
     if impact.is_machine_busy:
         waited = f"the probes waited for a CPU {100 * (impact.cpu_wait_share or 0):.0f} % of the time"
         lines.append(("times", f"this machine was too busy to trust them: {waited}"))
