@@ -96,6 +96,7 @@ nav:
       - Nemeses and faults: reference/nemeses.md
       - How faults are drawn and timed: reference/schedules.md
       - Anomalies and checkers: reference/anomalies.md
+      - Why a run is unknown: reference/unknown.md
       - Crashes and stalls: reference/failure-detection.md
       - How the searches work: reference/searches.md
       - Request shapes: reference/request-shapes.md
@@ -105,9 +106,9 @@ nav:
       - Protocols: reference/protocols.md
       - Replicated clusters: reference/clusters.md
       - Starting servers: reference/adapter-start.md
+      - Functions of an adapter: reference/adapter-functions.md
       - Reference for chaos app: reference/applications.md
       - Causes in chaos app: reference/app-causes.md
-      - Related client guarantees: reference/client-guarantees.md
       - Conventions for imported histories: reference/history-conventions.md
       - Python API: reference/api.md
       - Driver protocol: reference/driver-protocol.md
