@@ -17,7 +17,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 import chaos_harness as chaos
-from chaos_harness.harness.impact.loss import measure_loss
+from chaos_harness.harness.impact.loss import add_loss
 from chaos_harness.harness.impact.service import measure_service
 from chaos_harness.harness.run.stored import store
 
@@ -56,7 +56,7 @@ def time_measures(history: chaos.History) -> tuple[float, float]:
     lost = tuple(each.invoke.index for each in operations[::10])
     anomaly = chaos.Anomaly(name="lost-write", summary="", ops=(), writes=lost)
     result = chaos.Result(checker="log", verdict=chaos.Verdict.INVALID, anomalies=(anomaly,))
-    measure_loss(history, [result], measure_service(history, clients=6))
+    add_loss(measure_service(history, clients=6), history, [result])
     return paired - begun, time.process_time() - paired
 
 

@@ -50,6 +50,7 @@ from .violations import (
     select_operations_not_failed,
     select_successful_operations,
     succeeded_before,
+    trace_loss,
 )
 
 FUNCTIONS = ("write", "delete", "add", "remove", "read", "final-read")
@@ -98,7 +99,7 @@ class DeletesChecker(Checker):
                 found += _find_missing_write(
                     describe_key(key, "key"),
                     select_operations_not_failed(operations, "write", "delete"),
-                    select_successful_operations(reads, "final-read"),
+                    reads,
                 )
                 if context.config.get(FRESH_READS.name) and len(found) == before:
                     found += _find_stale_read(
@@ -228,7 +229,7 @@ def _check_elements(key: Any, operations: Sequence[Operation]) -> list[Violation
 
 
 def _find_missing_write(
-    place: str, changes: Sequence[Operation], finals: Sequence[Operation]
+    place: str, changes: Sequence[Operation], reads: Sequence[Operation]
 ) -> list[Violation]:
     """Return a `lost-write` violation if all final reads, or all at one replica, return something older than
     the key's last acknowledged write. A value that was deleted since is left to
@@ -245,8 +246,12 @@ def _find_missing_write(
     }
     if any(succeeded_before(last, delete) for delete in select_successful_operations(changes, "delete")):
         possible |= {make_hashable(change.invoke.value) for change in older}
-    later = [read for read in finals if succeeded_before(last, read)]
-    read = find_proving_read(later, lambda final: make_hashable(final.value) in possible) if later else None
+
+    def shows(read: Operation) -> bool:
+        return make_hashable(read.value) in possible
+
+    later = [read for read in reads if read.f == "final-read" and succeeded_before(last, read)]
+    read = find_proving_read(later, shows)
     if read is None:
         return []
     earlier = max(older, key=lambda change: change.invoke.index, default=None)
@@ -262,6 +267,7 @@ def _find_missing_write(
             ),
             operations=(last, *([] if earlier is None else [earlier]), read),
             value=last.invoke.value,
+            missing=trace_loss(last, reads, shows),
         )
     ]
 

@@ -29,6 +29,7 @@ from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result, TimelineEntry
 from ..harness.histories.lag import find_max_lag
+from .findings import Missing
 from .forgotten_offsets import find_forgotten_groups, find_offset_regressions
 from .log.observations import Observations, Partition, collect_observations
 from .log.operations import OPERATIONS
@@ -285,6 +286,7 @@ def _make_lost_record_violation(
         operations=(*writer, operation),
         value=value,
         cause=removal.cause if removal else None,
+        missing=Missing(is_acknowledged=not partition.is_unacknowledged(value)),
         steps=list_steps,
     )
 

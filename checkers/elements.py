@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
+from .findings import Missing
 from .violations import (
     Violation,
     describe_key,
@@ -26,6 +27,7 @@ from .violations import (
     select_operations_not_failed,
     select_successful_operations,
     succeeded_before,
+    trace_loss,
 )
 
 OPERATIONS: Final = {
@@ -77,6 +79,9 @@ class SetHistory:
         """
         return find_proving_read(finals, lambda read: self.does_read_contain_element(read, element))
 
+    def trace(self, element: Any, add: Operation) -> Missing:
+        return trace_loss(add, self.reads, lambda read: self.does_read_contain_element(read, element))
+
     def _name_replicas(self, element: Any, lacking: Operation, finals: Sequence[Operation]) -> str:
         """Return a phrase that distinguishes a loss on all replicas from a divergence."""
         read = dict.fromkeys(each.final_at for each in finals if each.final_at is not None)
@@ -108,6 +113,7 @@ class SetHistory:
                     ),
                     operations=(add, *([] if seen is None else [seen]), lacking),
                     value=element,
+                    missing=self.trace(element, add),
                 )
             )
         return found

@@ -48,6 +48,7 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.history.tables import TableHistory, decode_scalars_to_python_values
 from ..harness.api.results import Result, add_note
 from ..harness.api.settings import Scope
+from .findings import Missing
 from .log.retention import Removal, Retention, Watermarks
 from .tables.checker import TableChecker, has_operation
 from .tables.queues import drop_matched_elements
@@ -512,6 +513,7 @@ class _QueueHistory:
             operations=(put, *(given or ())[-1:], drain),
             value=element,
             cause=removal.cause if removal else None,
+            missing=Missing(kept=given[-1].invoke.index) if given else None,
         )
 
     def _find_removal(self, put: Operation, drain: Operation, retention: Retention) -> Removal | None:

@@ -309,7 +309,7 @@ def _missing_violation(
     seen: Operation | None,
     again: Operation | None,
 ) -> Violation:
-    known = "was acknowledged" if add.outcome == "ok" else "was read"
+    known = "was acknowledged" if add.outcome == "ok" else "was never acknowledged, and was read,"
     after = (
         "and no read has it from then on" if again is None else f"and process {again.process} reads it later"
     )
@@ -325,4 +325,5 @@ def _missing_violation(
         ),
         operations=deduplicate_operations(operations),
         value=element,
+        missing=one.trace(element, add) if again is None else None,
     )

@@ -8,13 +8,16 @@
 The causal past of a put is the values that it saw, plus their causal pasts. A `final-get`, taken after the
 cluster has healed and quiesced, must contain every acknowledged put or a successor of it. With
 `siblings.quorum`, this applies to every get, for the puts acknowledged before it began. No get may return two
-siblings if one is in the causal past of the other.
+siblings if one is in the causal past of the other. If a put is lost, the values that it replaced are not
+reported again.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from typing import Any
+
+from msgspec.structs import replace
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
@@ -24,6 +27,7 @@ from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
 from ..harness.api.settings import Scope
 from .antichains import largest_antichain_size
+from .findings import Missing
 from .violations import (
     Violation,
     describe_key,
@@ -34,6 +38,7 @@ from .violations import (
     select_operations_not_failed,
     select_successful_operations,
     succeeded_before,
+    trace_loss,
 )
 
 
@@ -85,7 +90,7 @@ class SiblingsChecker(Checker):
             "acknowledged": len(acknowledged),
             "final_gets": len(finals),
             "most_siblings": most,
-            "lost": None if doubt else sum(each.name == "sibling-lost" for each in found),
+            "lost": None if doubt else sum(each.missing.is_counted for each in found if each.missing),
         }
         return result_from_violations(
             "siblings",
@@ -112,6 +117,7 @@ class _KeyHistory:
         }
         self.gets = select_successful_operations(operations, "get", "final-get")
         self.place = {value: n for n, value in enumerate(self.puts)}
+        self._covered: dict[int, int] = {}
         self.past: list[int] = []
         """For each put, a bitmask of the puts in its causal past."""
         for put in self.puts.values():
@@ -171,7 +177,7 @@ class _KeyHistory:
             if get.f != "final-get" and not quorum:
                 continue
             siblings = _read_siblings(get)
-            covered = self.compute_causal_past_bitmask(siblings)
+            covered = self._cover(get)
             for value, put in self.puts.items():
                 if covered >> self.place[value] & 1 or value in reported or not succeeded_before(put, get):
                     continue
@@ -179,10 +185,32 @@ class _KeyHistory:
                 sentence = (
                     f"{quote_value(value)}, successfully put by process {put.process}, "
                     f"is neither in {quote_value(list(siblings))}, which process {get.process} got, "
-                    "nor in the causal past of those values"
+                    "nor in the causal past of those values or of an acknowledged put"
                 )
-                found.append(self._make_violation_for_key("sibling-lost", sentence, (put, get), value))
+                violation = self._make_violation_for_key("sibling-lost", sentence, (put, get), value)
+                found.append(replace(violation, missing=self._trace(value)))
         return found
+
+    def _cover(self, get: Operation) -> int:
+        """Return a bitmask of the puts that `get` need not return, or does return.
+
+        A value that an acknowledged put has seen was replaced on purpose, whatever became of that put.
+        """
+        if get.invoke.index not in self._covered:
+            covered = self.compute_causal_past_bitmask(_read_siblings(get))
+            for put, past in zip(self.puts.values(), self.past, strict=True):
+                covered |= past if succeeded_before(put, get) else 0
+            self._covered[get.invoke.index] = covered
+        return self._covered[get.invoke.index]
+
+    def _trace(self, value: Any) -> Missing:
+        def shows(get: Operation) -> bool:
+            return bool(self._cover(get) >> self.place[value] & 1)
+
+        finals = [get for get in self.gets if get.f == "final-get"]
+        if finals and all(map(shows, finals)):
+            return Missing(is_counted=False)
+        return trace_loss(self.puts[value], self.gets, shows)
 
     def find_stale_siblings(self) -> list[Violation]:
         """Report the first get that returns two values as concurrent (siblings), although one of them

@@ -29,12 +29,15 @@ from itertools import accumulate
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from msgspec import structs
+
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.errors import UserError
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
+from .findings import Missing
 from .violations import Violation, deduplicate_operations, replica_suffix, result_from_violations
 
 UPDATES = ("write", "delete", "cas", "batch")
@@ -324,7 +327,10 @@ def _report_stale(key: str, old: _Version, new: _Version) -> Violation:
         if kept or update.outcome != "ok":
             name = "torn-txn"
             sentence = f"{sentence}; the rest of that batch was applied"
-    return _report(name, key, read, sentence, update, old.update.operation, new.reader)
+    violation = _report(name, key, read, sentence, update, old.update.operation, new.reader)
+    kept = new.reader.invoke.index if new.reader and new.reader.f != "final-read" else 0
+    missing = Missing(kept=kept, is_acknowledged=update is None or update.outcome == "ok")
+    return structs.replace(violation, missing=missing if name == "lost-write" else None)
 
 
 def _report(name: str, key: str, read: Operation, what: str, *others: Operation | None) -> Violation:

@@ -21,7 +21,7 @@ from ..harness.api.results import NO_FINAL_READ, Result, StepKind, StepRole, Tim
 from ..harness.api.symptoms import RULED_OUT, SECONDARY
 from ..harness.histories.fault_intervals import find_fault_intervals
 from ..harness.histories.timeline import RankedEntry, mark_violation
-from .findings import AnomalyInstance, Explanation, group_findings_into_anomalies
+from .findings import AnomalyInstance, Explanation, Missing, group_findings_into_anomalies
 
 
 class Violation(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +44,8 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     """
     ruled_out: tuple[Cause, ...] = ()
     """The causes of this type of anomaly that cannot explain this instance."""
+    missing: Missing | None = None
+    """For a loss, what the history shows about the write, which is the first of `operations`."""
 
 
 def result_from_violations(
@@ -110,7 +112,28 @@ def _convert_violation_to_finding(violation: Violation) -> AnomalyInstance:
         value=violation.value,
         detail={key: value for key, value in detail.items() if value},
         cause=violation.cause,
+        missing=violation.missing or msgspec.UNSET,
     )
+
+
+def trace_loss(write: Operation, reads: Sequence[Operation], shows: Callable[[Operation], bool]) -> Missing:
+    """Return when a write disappeared, given the successful reads of its key and whether each shows it."""
+    kept, lacking = 0, []
+    for read in reads:
+        if shows(read):
+            kept = max(kept, read.invoke.index)
+        else:
+            lacking.append(read)
+    since = max(kept, operation_events(write)[-1].index)
+    gone = min(
+        (operation_events(read)[-1].index for read in lacking if read.invoke.index > since), default=None
+    )
+    # A write that one replica still has may have missed the others at any time.
+    is_partial = any(read.f.startswith("final-") and read.invoke.index == kept for read in reads)
+    is_acknowledged = write.outcome == "ok"
+    if is_partial or gone is None:
+        return Missing(is_acknowledged=is_acknowledged)
+    return Missing(kept=kept, gone=gone, is_acknowledged=is_acknowledged)
 
 
 def operation_events(operation: Operation) -> list[Op]:

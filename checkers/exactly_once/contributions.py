@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..findings import AnomalyInstance
+from ..findings import AnomalyInstance, Missing
 from ..log.observations import Observations, format_value, to_hashable
 from ..log.retention import Retention
 from ..log.version_order import include_expired
@@ -79,6 +79,7 @@ def find_skipped_inputs(seen: Observations, transfers: Transfers, outputs: Outpu
                     value=value,
                     offset=offset,
                     detail={"committed": committed, "taken_by": taken_by},
+                    missing=Missing(is_acknowledged=not partition.is_unacknowledged(value)),
                 )
             )
     return findings

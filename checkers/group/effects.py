@@ -14,6 +14,7 @@ from functools import partial
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.ops import Operation
+from ..findings import Missing
 from ..log.observations import Observations, Partition, Value, format_value
 from ..log.retention import Removal, Retention, Watermarks
 from ..log.version_order import offsets_by_value
@@ -248,6 +249,9 @@ def _make_lost_record_violation(
         operations=(*writer, *(() if last is None else (last,)), operation, store.operation),
         value=value,
         cause=Cause.PASSED_OVER if removal is None else removal.cause,
+        missing=Missing(
+            kept=last.invoke.index if last else 0, is_acknowledged=not partition.is_unacknowledged(value)
+        ),
         steps=partial(explain_lost_record, turns, (partition.name, offset, value), writer, store.operation),
     )
 

@@ -28,6 +28,7 @@ from .fencing import find_unfenced_commits
 from .frontier import find_frontier_violations
 from .hidden_skips import find_hidden_skips
 from .jepsen import clear_unacknowledged_offsets, find_fully_read_partitions, reject_sends_without_partition
+from .loss_windows import trace_losses
 from .lost import (
     count_acknowledged_writes,
     find_early_deletions,
@@ -218,7 +219,7 @@ def find_anomalies(
         findings += find_end_offset_regression(seen, partition)
         findings += find_stuck_last_stable_offset(seen, partition, transaction_timeout_ms)
     return (
-        findings
+        trace_losses(seen, findings)
         + find_position_jumps(seen, orders)
         + find_expired_unread(seen, retention)
         + find_unreadable_records(seen)

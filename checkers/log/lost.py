@@ -68,7 +68,7 @@ def find_time_of_skip(seen: Observations, lost: Sequence[AnomalyInstance]) -> in
     writes = partition.writes
     acknowledged = sorted(
         (offset, seen.history_index_of_completion(writes.operation[row]))
-        for row in _find_acknowledged_writes(seen, partition)
+        for row in find_acknowledged_writes(seen, partition)
         if writes.value[row] in unread and (offset := writes.offset[row]) is not None
     )
     times = []
@@ -90,7 +90,7 @@ def find_removed_uncommitted(seen: Observations, partition: Partition) -> list[A
         return []
     starts = {position: start for position, start in partition.begins if seen.operations[position].f == "txn"}
     findings: list[AnomalyInstance] = []
-    for row in _find_acknowledged_writes(seen, partition) if starts else ():
+    for row in find_acknowledged_writes(seen, partition) if starts else ():
         offset, position = partition.writes.offset[row], partition.writes.operation[row]
         if offset is not None and offset < starts.get(position, 0):
             finding = _make_missing_write_finding(seen, partition, row, "lost-write", position)
@@ -106,7 +106,7 @@ def find_early_deletions(
         return []
     retention = retention or Retention(seen.history, {"log.retention.ms": retention_ms}, seen)
     findings: list[AnomalyInstance] = []
-    for row in _find_acknowledged_writes(seen, partition):
+    for row in find_acknowledged_writes(seen, partition):
         removal = retention.find_removal_of_write(seen, partition, row)
         if removal is not None and removal.is_early:
             finding = _make_missing_write_finding(seen, partition, row, "lost-write", None)
@@ -127,7 +127,7 @@ def _find_missing_writes(seen: Observations, partition: Partition, retention: Re
     present = set(read)
     final, writes = partition.final, partition.writes
     missing = []
-    for row in _find_acknowledged_writes(seen, partition):
+    for row in find_acknowledged_writes(seen, partition):
         if writes.value[row] in present:
             continue
         offset, by = writes.offset[row], None
@@ -139,10 +139,10 @@ def _find_missing_writes(seen: Observations, partition: Partition, retention: Re
 
 
 def count_acknowledged_writes(seen: Observations, partition: Partition) -> int:
-    return len(_find_acknowledged_writes(seen, partition))
+    return len(find_acknowledged_writes(seen, partition))
 
 
-def _find_acknowledged_writes(seen: Observations, partition: Partition) -> list[int]:
+def find_acknowledged_writes(seen: Observations, partition: Partition) -> list[int]:
     """Return the row indices of the partition's acknowledged writes, which must all be in the log. Each
     value is counted once.
     """

@@ -108,6 +108,11 @@ class Partition:
     discarded: set[Value] = field(default_factory=set)
     """The values that may be missing only because of that abort."""
 
+    def is_unacknowledged(self, value: Value) -> bool:
+        """Return True if the value was sent, but no send of it succeeded or was told its offset."""
+        rows, writes = self.writers.get(value, []), self.writes
+        return bool(rows) and all(writes.outcome[row] != "ok" and writes.offset[row] is None for row in rows)
+
     @property
     def blocked(self) -> FinalRead | None:
         """The final read that open transactions kept from reaching the high watermark, if any."""

@@ -14,7 +14,7 @@ from ...harness.api.results import Anomaly, Result, Verdict
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.timeline import find_active_faults
 from .anomalies.direct_anomalies import MAX_INSTANCES_SHOWN, empty_result
-from .anomalies.lost_appends import LOST_WRITE, find_lost_appends
+from .anomalies.lost_appends import LOST_WRITE, find_lost_appends, find_windows
 from .explain import AnomalyExplainer
 from .micro_operations import OK, WRITE, Transactions, format_key
 
@@ -58,6 +58,7 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
         ),
         cause=Cause.GONE,
         writes=tuple(int(txns.invoke_index[loss.txns[0]]) for loss in found.lost),
+        windows=tuple(find_windows(txns, found.lost)),
         data={
             **explainer.serialize_non_cycle_anomaly(first),
             "instances": [{"summary": loss.sentence} for loss in shown],

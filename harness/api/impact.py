@@ -100,12 +100,12 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True):
     writes: int = 0
     """The total of the run."""
     largest: int = 0
-    """The most writes that one fault lost."""
+    """The lower bound of the most writes that one fault lost."""
     longest_s: float | None = 0.0
-    """The most seconds of writes that one fault lost, or None if the times of the writes are unknown."""
+    """The same for the seconds of writes, or None if the times of the writes are unknown."""
     groups: tuple[LostWrites, ...] = ()
     is_lower_bound: bool = False
-    """True if the final reads did not finish, so that more writes may be lost."""
+    """True if more writes may be lost, as when the final reads did not finish."""
     largest_at_most: int | None = None
     longest_at_most_s: float | None = None
     """The upper bounds of `largest` and `longest_s`, if several faults may have lost the same writes."""

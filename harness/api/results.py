@@ -171,6 +171,12 @@ class Anomaly(msgspec.Struct, frozen=True, kw_only=True):
     """The measured facts about the application under test, and the changes if the cause is known."""
     writes: tuple[int, ...] | msgspec.UnsetType = msgspec.UNSET
     """For a loss, the history index of the invocation of each lost write. Unlike `ops`, it is complete."""
+    windows: tuple[tuple[int, int | None], ...] | msgspec.UnsetType = msgspec.UNSET
+    """For each of `writes`, the history indices of the last event before which it still existed, or 0, and of
+    the first that shows it gone, or None.
+    """
+    unacknowledged: int | msgspec.UnsetType = msgspec.UNSET
+    """How many of the missing writes had been read, but never acknowledged. `writes` omits them."""
     safe_impact: Impact | msgspec.UnsetType = msgspec.UNSET
     """The outages and the latency of the rerun in `weighed`, if that did not show the anomaly."""
 

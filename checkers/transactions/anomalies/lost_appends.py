@@ -8,8 +8,10 @@ without that list is not checked.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 
 import numpy as np
 
@@ -72,6 +74,33 @@ def _find_lost_appends_of_key(
             if replica := get_replicas().get(int(txns.invoke_index[txns.txn[read]])):
                 yield _describe_loss(txns, write, read, f" at {replica}")
                 break
+
+
+def find_windows(txns: Transactions, lost: Sequence[DirectAnomaly]) -> Iterator[tuple[int, int | None]]:
+    """Yield when each lost append disappeared, as in `Anomaly.windows`."""
+    reads = _group_by_key(txns, np.flatnonzero((txns.kind == READ) & (txns.outcome[txns.txn] == OK)))
+    is_marker = txns.key == txns.keys.index(FINAL_MARKER)
+    first_final = txns.invoke_index[txns.txn[is_marker & (txns.kind == WRITE)]].min()
+
+    @cache
+    def index_reads(key: int) -> tuple[dict[int, int], list[int], list[int]]:
+        """Return the last read of each value, the starts of the reads, and the first end from each on."""
+        own = sorted(reads[key], key=lambda read: txns.invoke_index[txns.txn[read]])
+        starts = txns.invoke_index[txns.txn[own]].tolist()
+        last: dict[int, int] = {}
+        for read, start in zip(own, starts, strict=True):
+            values = txns.elements[txns.start[read] : txns.start[read] + txns.length[read]]
+            last.update(dict.fromkeys(values.tolist(), start))
+        return last, starts, np.minimum.accumulate(txns.complete_index[txns.txn[own]][::-1])[::-1].tolist()
+
+    for loss in lost:
+        write = loss.ops[0]
+        last, starts, ends = index_reads(int(txns.key[write]))
+        kept = last.get(int(txns.value[write]), 0)
+        place = bisect_right(starts, max(kept, int(txns.complete_index[loss.txns[0]])))
+        # An append that another replica still has may have missed this one at any time.
+        is_gone = place < len(starts) and kept < first_final
+        yield (kept, ends[place]) if is_gone else (0, None)
 
 
 def _describe_loss(txns: Transactions, write: int, read: int, where: str) -> DirectAnomaly:

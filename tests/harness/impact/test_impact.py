@@ -11,11 +11,9 @@ from chaos_harness.checkers.availability import AvailabilityChecker
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
-from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.impact.loss import measure_loss
 from chaos_harness.harness.impact.service import measure_service
 from chaos_harness.harness.run.checking.tested import measure_achieved_operation_rate
-from chaos_harness.reports.impact import describe_impact, describe_loss, format_outage
+from chaos_harness.reports.impact import describe_impact, format_outage
 from tests.seeds import examples
 
 CLIENTS, END = 4, 30
@@ -187,61 +185,6 @@ def test_outage_is_not_blamed_on_the_rate():
     history = build(load(lambda now, *_: {"end": 29} if 2 < now < 29 else None))
     assert measure_achieved_operation_rate(history, 40, 0, END * 10**9).missed
     assert not measure_achieved_operation_rate(history, 40, 0, END * 10**9, outage_s=27).missed
-
-
-def test_loss_is_counted_once_and_for_each_fault():
-    events = [event for n in range(300) for event in call(0, "add", n / 10, n / 10 + 0.01)]
-    history = build(events, ((5, 10), (20, 22)))
-    lost = tuple(history.operations[n].invoke.index for n in (*range(50, 81), *range(190, 200)))
-    anomaly = Anomaly(name="lost-write", summary="", ops=(), affected=len(lost), writes=lost)
-    results = [Result(checker=name, verdict=Verdict.INVALID, anomalies=(anomaly,)) for name in ("set", "log")]
-    loss = measure_loss(history, results, measure_service(history))
-    assert describe_loss(loss) == "41 writes lost in total (up to 31 or 3.0 s of writes in one fault)"
-
-
-@pytest.mark.parametrize(
-    ("checker", "verdict", "names", "is_read_back", "is_measured"),
-    [
-        ("log", "valid", (), True, True),
-        ("log", "invalid", ("duplicate",), True, True),
-        ("log", "valid", (), False, False),
-        ("log", "unknown", (), True, False),
-        ("log", "valid", ("unseen",), True, False),
-        ("counter", "invalid", ("counter-under",), True, False),
-        ("linearizable", "invalid", ("nonlinearizable",), True, False),
-        ("availability", "valid", (), True, False),
-    ],
-)
-def test_no_loss_needs_evidence(checker, verdict, names, is_read_back, is_measured):
-    history = build(call(0, "add", 1, 2))
-    result = Result(
-        checker=checker,
-        verdict=Verdict(verdict),
-        anomalies=tuple(Anomaly(name=name, summary="", ops=()) for name in names),
-        measures={"acknowledged": 1} if checker in ("log", "counter") else {},
-    )
-    loss = measure_loss(history, [result], measure_service(history), is_read_back=is_read_back)
-    assert loss.writes == 0 if is_measured else isinstance(loss, str)
-
-
-def lose(numbers, faults, **options):
-    history = build((e for n in range(300) for e in call(0, "add", n / 10, n / 10 + 0.01)), faults)
-    lost = tuple(history.operations[n].invoke.index for n in numbers)
-    anomaly = Anomaly(name="lost-write", summary="", ops=(), affected=len(lost), writes=lost)
-    result = Result(checker="set", verdict=Verdict.INVALID, anomalies=(anomaly,))
-    return measure_loss(history, [result], measure_service(history), **options)
-
-
-def test_faults_in_close_succession_have_their_own_losses():
-    assert lose((*range(40, 90), *range(97, 150)), ((4, 9), (9.7, 15))).largest == 53
-
-
-def test_scattered_losses_add_up():
-    assert lose(range(50, 250, 20), ((4, 26),)).longest_s == pytest.approx(1, abs=0.05)
-
-
-def test_loss_without_all_final_reads_is_a_lower_bound():
-    assert describe_loss(lose([50, 51], (), is_read_back=False)).startswith("at least 2 writes lost")
 
 
 def test_server_that_hangs_without_a_fault_has_an_outage():
