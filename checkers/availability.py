@@ -15,9 +15,11 @@ from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result, Verdict
+from ..harness.impact.evidence import get_kinds, get_main_phase
 from ..harness.impact.latency import get_percentile_ms
-from ..harness.impact.service import get_kinds, measure_run
-from ..harness.impact.traffic import WRITE
+from ..harness.impact.outages import find_gaps, summarize
+from ..harness.impact.service import collect_probes, collect_requests
+from ..harness.impact.traffic import WRITE, list_requests
 
 NS_PER_MS = 1_000_000
 NS_PER_S = 1_000_000_000
@@ -39,11 +41,23 @@ class AvailabilityChecker(Checker):
         measures: dict[str, Any] = {
             f: _compute_metrics(operations, history) for f, operations in sorted(by_kind.items())
         }
-        service, kinds = measure_run(history, context), get_kinds(context)
+        outages, kinds = _measure_outages_ms(history, context), get_kinds(context)
         for f in measures.keys() & kinds.keys():
-            outage = service.writes if kinds[f] == WRITE else service.reads
-            measures[f]["outage_ms"] = None if outage is None else round(outage.total_s * 1000)
+            measures[f]["outage_ms"] = outages.get("writes" if kinds[f] == WRITE else "reads")
         return Result(checker="availability", verdict=Verdict.VALID, measures=measures)
+
+
+def _measure_outages_ms(history: History, context: CheckContext) -> dict[str, int]:
+    """Return the total outage of writes and of reads, from the probes or else from the history's requests."""
+    if context.probing is not None:
+        evidence = collect_probes(context.probing, has_output=False)
+    else:
+        span = get_main_phase(history, context)
+        evidence = collect_requests(
+            list(list_requests(history.operations, span.end, get_kinds(context))), span
+        )
+    backlogs = evidence.backlogs.items()
+    return {name: round(summarize(find_gaps(backlog)).total_s * 1000) for name, backlog in backlogs}
 
 
 def _compute_metrics(operations: Sequence[Operation], history: History) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .cluster import Cluster, Evidence
+from .probe_links import ProbeLinks
 from .schedule import Fault
 from .selectors import parse_node_selector, resolve_selector_to_hosts
 from .system import ClusterView, System
@@ -61,6 +62,7 @@ class FaultContext:
         """The worker of each client host."""
         self.cut_evidence: dict[Link, Evidence] = {}
         """The evidence for the most recent cut of each link."""
+        self.probe_links = ProbeLinks(cluster)
         self.healing = False
         """True once the main phase has ended. A multi-step change then stops after its current step."""
         self.restarts_exited_nodes = False

@@ -237,6 +237,17 @@ class TopicListing(Protocol):
         ...
 
 
+@runtime_checkable
+class MirroredTopics(Protocol):
+    """An optional method of a `Log`, with which the probes meet the same leaders as the workload."""
+
+    async def mirror_topics(self, topic: str, originals: Collection[str], *, replication_factor: int) -> int:
+        """Create a topic with one partition for each list of replicas of the original topics, and one for
+        each other broker to lead. Return their number, or 0 if the server cannot assign replicas.
+        """
+        ...
+
+
 SCRATCH_PREFIX = "chaos-contract"
 """The start of the name of every topic, group and transactional ID that `ContractChecks` creates."""
 

@@ -16,6 +16,7 @@ from .anomalies import Row
 from .history.details import Detail
 from .history.history import History
 from .node import NodeEvent
+from .probes import Probing, Wait
 from .registry import is_adapter_file_path
 from .results import Result
 from .settings import Setting
@@ -71,6 +72,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     """True if the run has already proven a stall, which explains why records were not delivered."""
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""
+    probing: Probing | None = None
+    """What the run's probes recorded. Use it only for measures, never to decide the verdict."""
 
     @property
     def has_adapter(self) -> bool:
@@ -135,6 +138,10 @@ class Checker(ABC):
         depends on the settings, or if something holds in spite of the anomalies that they allow.
         """
         return "" if result.anomalies else self.held
+
+    def list_waits(self, history: History, context: CheckContext) -> Sequence[Wait]:
+        """Return how long each acknowledged input waited for its result, if only this checker can tell."""
+        return ()
 
     def validate(self, config: Mapping[str, Any]) -> None:
         """Validate this checker's settings before a run starts. Raises `UserError` for invalid values."""

@@ -15,7 +15,7 @@ from .settings import Value
 END_TO_END = "end-to-end"
 MAX_MEASURES = 3
 """The number of measures that a workload may add."""
-MAX_CPU_WAIT_SHARE = 0.25
+MAX_CPU_WAIT_SHARE = 0.5
 
 
 class Bounds(NamedTuple):
@@ -39,8 +39,6 @@ class Period(msgspec.Struct, frozen=True, omit_defaults=True):
     """True if the outage lasted until chaos ended a fault, so that a longer fault may have prolonged it."""
     is_output: bool = False
     """True if the results of a group, a transaction, a pipeline or an application waited."""
-    margin_s: float = 0.0
-    """How much earlier the outage may have begun, because no work waited before it."""
 
     @property
     def seconds(self) -> float:
@@ -58,14 +56,17 @@ class Outage(msgspec.Struct, frozen=True):
     """Further time in which too few requests were made to tell."""
     unobserved: tuple[Period, ...] = ()
     """The periods of that time."""
+    longest_at_most_s: float | msgspec.UnsetType | None = msgspec.UNSET
+    """The upper bound of the longest outage, or None if the run ended first. Runs before 0.13 lack it."""
 
     @property
     def bounds(self) -> Bounds:
         """The bounds of the longest outage, in seconds."""
+        if self.longest_at_most_s is not msgspec.UNSET:
+            return Bounds(self.longest_s, self.longest_at_most_s)
         if any(period.unfinished for period in self.periods):
             return Bounds(self.longest_s, None)
-        widest = max((period.seconds + period.margin_s for period in self.periods), default=0.0)
-        return Bounds(self.longest_s, round(max(widest, self.longest_s) + self.unobserved_s, 3))
+        return Bounds(self.longest_s, round(self.longest_s + self.unobserved_s, 3))
 
     @property
     def until_healed(self) -> bool:
@@ -150,7 +151,8 @@ class Measure(msgspec.Struct, frozen=True):
 class FaultSpan(msgspec.Struct, frozen=True, omit_defaults=True):
     """The time from the injection of a fault until it was healed, and what the fault cost.
 
-    An outage belongs to each fault that was active when it began or while it lasted.
+    Its outages are those that began during the fault or in the second after it, and the rest of any that
+    had begun earlier.
     """
 
     start_s: float
@@ -190,7 +192,7 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     defaults: dict[str, tuple[Value, Value]] = {}
     """The settings that `--set defaults=real` would change, each with the run's value and the product's."""
     cpu_wait_share: float | None = None
-    """The share of the time in which the probes waited for a CPU, on a real backend."""
+    """On a real backend, the share of the time in which some thread of the machine waited for a CPU."""
 
     @property
     def is_machine_busy(self) -> bool:

@@ -12,6 +12,7 @@ from .capabilities import StoreFeatures
 from .cluster import Cluster
 from .node import NodeProgram
 from .pinning import PinnedCluster
+from .probes import list_probe_keys
 from .settings import Setting
 from .storage_checks import StorageChecks
 from .system_features import (
@@ -111,6 +112,12 @@ class System(
         client and gives it the address of `node` for every node.
         """
         return self.client(capability, cast(Cluster, PinnedCluster(cluster, node)), host, config)
+
+    def list_probe_keys(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        """Return one key on each shard of a store, for the probes that measure outages. By default, there
+        is one shard.
+        """
+        return list_probe_keys(1)
 
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         """Return the capabilities that the system provides with this configuration."""

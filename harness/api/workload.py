@@ -196,6 +196,16 @@ class Workload(ABC):
     """Maps the names of the workload's own operations to `read` or `write`, for outages and latency."""
     slow_consumers: bool = False
     """True if the pauses between polls stand for the consumers' work, and so count as latency."""
+    result_topics: tuple[str, ...] = ()
+    """The topics in which the results of inputs become visible. The probes' observer follows them."""
+
+    def find_input(self, result: str) -> str:
+        """Return the value of the input from which a record of `result_topics` was made."""
+        return result
+
+    def list_probed_capabilities(self, config: Mapping[str, Any]) -> Collection[str]:
+        """Return the client interfaces that the probes may use to measure outages."""
+        return {*self.get_required_capabilities(config), *filter(None, [self.alternative])}
 
     def get_required_capabilities(self, config: Mapping[str, Any]) -> frozenset[str]:
         """Return the client interfaces (capabilities) that the system must offer for this workload: those

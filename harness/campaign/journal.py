@@ -14,7 +14,9 @@ from typing import Final
 import msgspec
 
 from ..api.errors import UserError
+from ..api.probes import PROBE_INTERVAL
 from ..api.spec import Spec
+from ..api.versions import parse_series
 from ..files import json_lines
 from ..run.execution.run_secrets import mask_secrets_in_spec
 from ..run.planning.plan import get_chaos_version
@@ -126,6 +128,9 @@ def hash_run_spec_and_chaos_version(spec: Spec, series: str = "") -> str:
     series = series or ".".join(get_chaos_version().split(".")[:2])
     asked = msgspec.structs.replace(spec, chaos_version=f"{series}.0")
     fields = msgspec.to_builtins(asked)
+    # The searches and audits of releases without probes had no need to turn them off.
+    if (parse_series(series) or (0, 0)) < (0, 13) and fields["settings"].get(PROBE_INTERVAL.name) == 0:
+        del fields["settings"][PROBE_INTERVAL.name]
     for name in FIELDS_ADDED_LATER:
         if fields[name] == getattr(_DEFAULT, name):
             del fields[name]

@@ -46,6 +46,7 @@ from ..run.checking.check_settings import (
     stored_checker_settings,
     validate_check_options,
 )
+from ..run.checking.impact import keep_service
 from ..run.checking.verdict import RunResult
 from ..run.recording import Problem, Recording
 from ..run.reruns.setting_ablation import copy_rerun_findings
@@ -394,6 +395,7 @@ def _recheck_stored_run(
         click.echo(notice, err=True)
     system = load_system_safely(spec.system)
     recording = Recording(events=store.read_node_events(folder), failures=store.read_failures(folder))
+    recording.probing = store.read_probing(folder)
     before = _read_stored_result(folder)
     if before is not None:
         # Drop earlier checker errors, because the checkers run again.
@@ -447,6 +449,8 @@ def _recheck_stored_run(
             setattr(result, name, getattr(before, name))
         if result.tested is not None and result.tested.checklist:
             assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
+        if recording.probing is None and before.impact and result.impact:
+            result.impact = keep_service(before.impact, result.impact)
         result.history_digest = before.history_digest
         result.trace_digest = before.trace_digest
         if registry.is_adapter_file_path(spec.system):

@@ -1,37 +1,48 @@
-"""Measures the latency of operations, and of whole pipelines, outside faults and outages."""
+"""Measures the latency and the share of failures of some work, outside faults and during each."""
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Sequence
-from itertools import chain, zip_longest
 from math import ceil
 
-from ..api.impact import END_TO_END, Latency
-from .outages import MIN_OUTAGE, Request
-from .spans import SECOND, Span, Spans
-from .traffic import Traffic
+from ..api.impact import Latency
+from ..api.probes import Wait
+from .spans import Span, Spans
 
 MIN_SAMPLES = 5
-SETTLING = SECOND
-"""Requests are still slow for a moment after a fault or an outage."""
 
 
-def measure_latencies(traffic: Traffic, disturbances: Iterable[Span]) -> tuple[Latency, ...]:
-    """Return that of a pipeline, then those of the commonest write and read, and then the others."""
-    disturbed = Spans((start, end + SETTLING) for start, end in disturbances)
-    writes, reads = _measure_requests(traffic.writes, disturbed), _measure_requests(traffic.reads, disturbed)
-    times = [
-        end - start - paused
-        for (start, end), paused in traffic.transits
-        if not disturbed.overlaps(start, end)
-    ]
-    if traffic.disruptions:
-        # A crash that the workload plans is a fault too, but the history does not show when it is over.
-        limit = MIN_OUTAGE + min(times, default=0)
-        times = [time for time in times if time < limit]
-    whole = _summarize(END_TO_END, times)
-    single = chain.from_iterable(zip_longest(writes, reads))
-    return tuple(filter(None, (whole, *single) if traffic.has_pipeline else (*single, whole)))
+class Samples:
+    """The work of one name. It is selected by when it began, and never by how long it took."""
+
+    def __init__(self, name: str, waits: Iterable[Wait]) -> None:
+        self._name = name
+        self._waits = sorted(waits, key=_get_start)
+        self._starts = [_get_start(wait) for wait in self._waits]
+
+    def measure_during(self, span: Span) -> Latency | None:
+        return self._summarize(self._select(span))
+
+    def measure_outside(self, disturbed: Spans, whole: Span) -> Latency | None:
+        """Measure the work that began in `whole`, and met none of the disturbances before it completed."""
+        calm = (wait for span in disturbed.list_gaps(*whole) for wait in self._select(span))
+        return self._summarize([wait for wait in calm if not disturbed.overlaps(*_get_span(wait, whole.end))])
+
+    def _select(self, span: Span) -> list[Wait]:
+        return self._waits[bisect_left(self._starts, span.start) : bisect_left(self._starts, span.end)]
+
+    def _summarize(self, waits: Sequence[Wait]) -> Latency | None:
+        times = sorted(wait.done - _get_start(wait) for wait in waits if wait.done is not None)
+        if len(waits) < MIN_SAMPLES or not times:
+            return None
+        return Latency(
+            operation=self._name,
+            median_ms=get_percentile_ms(times, 0.5),
+            p99_ms=get_percentile_ms(times, 0.99),
+            samples=len(times),
+            failed_share=round(1 - len(times) / len(waits), 4),
+        )
 
 
 def get_percentile_ms(ordered: Sequence[int], share: float) -> float:
@@ -39,17 +50,9 @@ def get_percentile_ms(ordered: Sequence[int], share: float) -> float:
     return round(ordered[max(1, ceil(len(ordered) * share)) - 1] / 1e6, 3)
 
 
-def _measure_requests(requests: Iterable[Request], disturbed: Spans) -> list[Latency | None]:
-    times: dict[str, list[int]] = {}
-    for request in requests:
-        if request.error is None and not disturbed.overlaps(request.start, request.end):
-            times.setdefault(request.name, []).append(request.end - request.start)
-    return [_summarize(name, times[name]) for name in sorted(times, key=lambda name: -len(times[name]))]
+def _get_start(wait: Wait) -> int:
+    return wait.start if wait.sent is None else wait.sent
 
 
-def _summarize(name: str, times: list[int]) -> Latency | None:
-    if len(times) < MIN_SAMPLES:
-        return None
-    ordered = sorted(times)
-    median, high = get_percentile_ms(ordered, 0.5), get_percentile_ms(ordered, 0.99)
-    return Latency(operation=name, median_ms=median, p99_ms=high, samples=len(ordered))
+def _get_span(wait: Wait, end: int) -> Span:
+    return Span(_get_start(wait), wait.done or wait.withdrawn or end)

@@ -1,218 +1,201 @@
-"""Measures how well a system served its clients: the outages of reads and writes, and the latency."""
+"""Measures how well a system served its clients: the outages and the latency, in all and for each fault."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
-from weakref import WeakKeyDictionary
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain, zip_longest
+from typing import NamedTuple
 
-from ..api import registry
-from ..api.checker import CheckContext
-from ..api.expiry import AWAY
-from ..api.formatting import MAX_NAMES
+from msgspec.structs import replace
+
 from ..api.history.history import History
-from ..api.impact import FaultSpan, Impact, Latency, Outage, Period
-from ..api.workload import Workload
-from ..histories.fault_intervals import find_fault_intervals
-from .latency import MIN_SAMPLES, SETTLING, measure_latencies
-from .outages import MIN_OUTAGE, Frame, Request, Stream, Wait
-from .records import Transit
+from ..api.impact import END_TO_END, FaultSpan, Impact, Latency, Outage
+from ..api.probes import Probing, Wait
+from ..histories.fault_intervals import find_fault_intervals, label_fault
+from .latency import MIN_SAMPLES, Samples
+from .outages import MIN_OUTAGE, Backlog, Gap, clip, find_gaps, summarize
 from .spans import SECOND, Span, Spans, to_seconds
-from .traffic import KINDS, Traffic, sort_traffic
+from .traffic import PLAIN_PLANS, READ, WRITE, Request
 
-_MEASURED: WeakKeyDictionary[History, dict[tuple[str, int, int], Impact]] = WeakKeyDictionary()
-"""The checker `availability` and the run's result need the same figures."""
-
-
-def measure_run(history: History, context: CheckContext) -> Impact:
-    """Return the outages and the latencies of a history that is being checked."""
-    measured = _MEASURED.setdefault(history, {})
-    key = context.workload, context.main_end_ns, context.concurrency
-    if key not in measured:
-        measured[key] = measure_service(
-            history,
-            end_ns=context.main_end_ns,
-            clients=context.concurrency,
-            kinds=get_kinds(context),
-            slow_consumers=_get_workload(context).slow_consumers,
-        )
-    return measured[key]
+SETTLING = SECOND
+"""What happens this soon after a fault still belongs to it."""
+OWN_FAULT = "the workload crashed, stalled or removed a client"
 
 
-def measure_end_to_end(history: History, spans: Iterable[tuple[int, int]]) -> Latency | None:
-    """Return the latency outside faults, given when each input was sent and when its result was seen."""
-    traffic = Traffic(transits=[Transit(Span(*span)) for span in spans])
-    faults = (span for _, _, span in _list_faults(history, history.end_ns))
-    return next(iter(measure_latencies(traffic, faults)), None)
+class Fault(NamedTuple):
+    label: str
+    span: Span
+    heal: int | None = None
+    """When chaos began to end the fault, if it did so during the measurement."""
 
 
-def get_kinds(context: CheckContext) -> Mapping[str, str]:
-    """Map the names of the operations that are measured to their kinds."""
-    return {**KINDS, **_get_workload(context).operation_kinds}
+class Evidence(NamedTuple):
+    """The work from which the measures of a run are derived."""
+
+    span: Span
+    backlogs: Mapping[str, Backlog]
+    """The work under `writes`, `reads` and `output`, as far as there is any."""
+    samples: Sequence[Samples]
+    unmeasured: Mapping[str, str]
 
 
-def _get_workload(context: CheckContext) -> Workload | type[Workload]:
-    if context.workload not in registry.list_names("workloads"):
-        return Workload
-    workload: Workload = registry.load("workloads", context.workload)
-    return workload
-
-
-def measure_service(
-    history: History,
-    *,
-    end_ns: int = 0,
-    clients: int = 1,
-    kinds: Mapping[str, str] = KINDS,
-    background: Collection[str] = (),
-    slow_consumers: bool = False,
-) -> Impact:
-    """Return the outages and the latencies of the operations before `end_ns`, or of all.
-
-    `background` names the kinds of fault that belong to the environment, such as a slow link between regions.
-    `slow_consumers` is the attribute of `Workload`.
-    """
-    end = end_ns or history.end_ns
-    start = min(end, history.operations[0].start) if history.operations else end
-    faults = [each for each in _list_faults(history, end) if each[0] not in background]
-    frame = Frame(start, end, Spans(span for _, _, span in faults), clients, _find_stopped(history))
-    traffic = sort_traffic(history.operations, frame, kinds)
-    traffic.disruptions += [span for kind, _, span in faults if kind == AWAY]
-
-    writes = _Side("write", frame, traffic.writes, traffic.reads)
-    writes.drop_planned(Spans(traffic.disruptions))
-    reads = _Side("read", frame, traffic.reads, traffic.writes)
-    if slow_consumers:
-        reads.obstacle = "the consumers are slow on purpose"
-        traffic.transits = [Transit(each.span) for each in traffic.transits]
-    else:
-        reads.add_consumers(traffic)
-    outcomes = {"writes": writes.conclude(reads), "reads": reads.conclude(writes)}
-    outages = {name: each for name, each in outcomes.items() if isinstance(each, Outage)}
-    unmeasured = {name: each for name, each in outcomes.items() if isinstance(each, str)}
-
-    disturbed = (*frame.faults, *writes.down, *reads.down)
-    latencies = measure_latencies(traffic, disturbed)
+def measure_service(history: History, evidence: Evidence) -> Impact:
+    """Return the outages and the latencies."""
+    span = evidence.span
+    faults = list_faults(history, span.end)
+    heals = sorted(fault.heal for fault in faults if fault.heal is not None)
+    gaps = {name: _Gaps(find_gaps(backlog)) for name, backlog in evidence.backlogs.items()}
+    reaches = Spans((start - MIN_OUTAGE, end + SETTLING) for _, (start, end), _ in faults)
+    everything = [gap for each in gaps.values() for gap in each.all]
+    provoked = [gap.possible for gap in everything if _begins_in(gap, reaches)]
+    others = {name: [g for g in each.all if not _begins_in(g, reaches)] for name, each in gaps.items()}
+    disturbed = Spans((start, end + SETTLING) for start, end in (*(each.span for each in faults), *provoked))
+    latencies = tuple(filter(None, (each.measure_outside(disturbed, span) for each in evidence.samples)))
+    unmeasured = dict(evidence.unmeasured)
     if not latencies:
-        unmeasured["latencies"] = f"no operation succeeded {MIN_SAMPLES} times outside faults"
+        unmeasured["latencies"] = f"no operation was tried {MIN_SAMPLES} times outside faults"
+    read_gaps = [gap for name in ("reads", "output") if name in gaps for gap in gaps[name].all]
     return Impact(
-        start_s=to_seconds(start),
-        end_s=to_seconds(end),
-        faults=tuple(
-            FaultSpan(to_seconds(span.start), to_seconds(span.end), f"{kind} {targets}".strip())
-            for kind, targets, span in faults
-        ),
-        writes=outages.get("writes"),
-        reads=outages.get("reads"),
+        start_s=to_seconds(span.start),
+        end_s=to_seconds(span.end),
+        faults=tuple(_measure_fault(fault, gaps, evidence.samples) for fault in faults),
+        writes=summarize(gaps["writes"].all, heals) if "writes" in gaps else None,
+        reads=None if "reads" in unmeasured else summarize(read_gaps, heals),
+        unprovoked=tuple(_list_unprovoked(others, history)),
         latencies=latencies,
         unmeasured=unmeasured,
     )
 
 
-def _list_faults(history: History, end: int) -> Iterable[tuple[str, str, Span]]:
-    """Yield the kind, the targets and the time of each fault."""
+def measure_end_to_end(history: History, spans: Iterable[tuple[int, int]]) -> Latency | None:
+    """Return the latency outside faults, given when each input was sent and when its result was seen."""
+    disturbed = Spans((start, end + SETTLING) for _, (start, end), _ in list_faults(history, history.end_ns))
+    samples = Samples(END_TO_END, (Wait("", *span) for span in spans))
+    return samples.measure_outside(disturbed, Span(0, history.end_ns))
+
+
+def list_faults(history: History, end: int) -> list[Fault]:
+    """Return the faults that took effect before `end`."""
     if history.faults and not history.injected_faults:
         # The events of another tool do not say which of them heal.
-        yield "faults", "", Span(history.faults[0].time, history.faults[-1].time)
+        return [Fault("faults", Span(history.faults[0].time, history.faults[-1].time))]
+    faults = []
     for fault in find_fault_intervals(history):
         if fault.earliest_start < end:
-            is_instant = fault.fault_kind_definition.changes_cluster
-            healed = fault.end or (fault.start if is_instant else end)
-            count = len(fault.targets)
-            targets = ", ".join(fault.targets) if count <= MAX_NAMES else f"{count} hosts"
-            yield fault.kind, targets, Span(fault.earliest_start, min(healed, end))
+            ended = fault.end or (fault.start if fault.fault_kind_definition.changes_cluster else end)
+            heal = fault.earliest_end if ended < end else None
+            faults.append(Fault(label_fault(fault), Span(fault.earliest_start, min(ended, end)), heal))
+    return faults
 
 
-def _find_stopped(history: History) -> dict[str, Spans]:
-    stopped: dict[str, list[Span]] = {}
-    for fault in find_fault_intervals(history):
-        for node in fault.targets if fault.pauses_or_stops_target_nodes else ():
-            stopped.setdefault(node, []).append(Span(fault.earliest_start, fault.end or history.end_ns))
-    return {node: Spans(spans) for node, spans in stopped.items()}
+def collect_probes(probing: Probing, has_output: bool) -> Evidence:
+    """Return the evidence of a run's probes. A pipeline's `end-to-end` latency takes the place of theirs."""
+    span = Span(probing.start, probing.end)
+    waits = {
+        "writes": (*probing.writes, *probing.repeated_writes),
+        "reads": (*probing.reads, *probing.repeated_reads),
+    }
+    backlogs = {k: Backlog(v, span, probing.pauses) for k, v in waits.items() if k not in probing.unmeasured}
+    reads = Samples(END_TO_END if probing.is_log and not has_output else "probe read", probing.reads)
+    return Evidence(span, backlogs, (reads, Samples("probe write", probing.writes)), probing.unmeasured)
 
 
-class _Side:
-    """The evidence about the reads, or about the writes."""
+def collect_requests(requests: Sequence[Request], span: Span) -> Evidence:
+    """Return the evidence of a workload's own requests, for a history without probes."""
+    backlogs, unmeasured = {}, {}
+    for name, kind in (("writes", WRITE), ("reads", READ)):
+        waits = [request.wait for request in requests if request.kind == kind]
+        if any(wait.done is not None for wait in waits):
+            backlogs[name] = Backlog(waits, span)
+        else:
+            unmeasured[name] = f"there were no probes, and no {kind} of the workload succeeded"
+    return Evidence(span, backlogs, (), unmeasured)
 
-    def __init__(self, noun: str, frame: Frame, requests: list[Request], others: list[Request]) -> None:
-        self._noun = noun
-        self._frame = frame
-        self._requests = list(requests)
-        self._stream = Stream(requests, frame, others)
-        self._waits = list(self._stream.find_waits())
-        self.obstacle = ""
 
-    def drop_planned(self, disruptions: Spans) -> None:
-        """Drop the waits outside faults that the workload's own crashes and stalls explain."""
+def sample_requests(requests: Iterable[Request]) -> list[Samples]:
+    """Return the samples of the commonest write and read, followed by the others."""
+    kinds: dict[str, dict[str, list[Wait]]] = {WRITE: {}, READ: {}}
+    for name, kind, wait in requests:
+        kinds[kind].setdefault(name, []).append(wait)
+    ranked = (sorted(each.items(), key=lambda item: -len(item[1])) for each in kinds.values())
+    return [Samples(*item) for item in chain.from_iterable(zip_longest(*ranked)) if item]
 
-        def follows(causes: Spans, wait: Wait) -> bool:
-            return causes.overlaps(wait.span.start - SETTLING, wait.span.end)
 
-        self._waits = [
-            w for w in self._waits if follows(self._frame.faults, w) or not follows(disruptions, w)
-        ]
+def omit_start_up(waits: Sequence[Wait], first_fault: int) -> list[Wait]:
+    """Let no input wait before its consumers have produced their first result, or the faults have begun."""
+    firsts: dict[str, int] = {}
+    for wait in waits:
+        if wait.done is not None:
+            firsts[wait.unit] = min(wait.done, firsts.get(wait.unit, first_fault))
+    return [
+        replace(wait, start=first) if wait.start < (first := firsts.get(wait.unit, 0)) else wait
+        for wait in waits
+    ]
 
-    def add_consumers(self, traffic: Traffic) -> None:
-        """Add the polls that failed, and the acknowledged records that waited for a consumer."""
-        deliveries = Stream(traffic.deliveries, self._frame)
-        if deliveries.usual > MIN_OUTAGE and self._frame.faults:
-            self.obstacle = "the consumers lag even without a fault"
-            return
-        self._requests += [*traffic.deliveries, *(poll for poll in traffic.polls if not poll.is_empty)]
-        planned = Spans((span.start - SECOND, span.end + SECOND) for span in traffic.disruptions)
-        for wait in (*Stream(traffic.polls, self._frame).find_waits(), *deliveries.find_waits()):
-            start, end = wait.span
-            if self._frame.faults.overlaps(start - SETTLING, end) or (self._frame.faults and not planned):
-                is_planned = planned.overlaps(start, start)
-                self._waits.append(wait._replace(is_proven=wait.is_proven and not is_planned))
 
-    @property
-    def down(self) -> Spans:
-        return Spans((wait.span for wait in self._waits if wait.is_proven), max_gap=MIN_OUTAGE // 2)
+class _Gaps:
+    """The gaps of one kind of work, indexed by time."""
 
-    def conclude(self, other: _Side) -> Outage | str:
-        """Return the outage, or the reason why it was not measured."""
-        if self.obstacle or not self._requests:
-            return self.obstacle or f"the main phase has no {self._noun} operation"
-        down = self.down
-        partial = Spans(self._stream.find_partial(down))
-        both = Spans((*down, *partial))
-        if not both and all(request.error for request in self._requests):
-            return f"no {self._noun} succeeded"
-        doubtful = (wait.span for wait in self._waits if not wait.is_proven)
-        unobserved = Spans((*doubtful, *self._list_untried(other))).subtract(both)
-        unobserved = Spans(span for span in unobserved if span.end - span.start >= MIN_OUTAGE)
-        if unobserved and not both:
-            return f"for {to_seconds(unobserved.total):.1f} s, no {self._noun} showed the system's state"
-        periods = [
-            Period(to_seconds(start), to_seconds(end), spans is partial, self._frame.end - end < MIN_OUTAGE)
-            for spans in (down, partial)
-            for start, end in spans
-        ]
-        return Outage(
-            total_s=to_seconds(both.total),
-            longest_s=to_seconds(max((end - start for start, end in both), default=0)),
-            periods=tuple(sorted(periods, key=lambda period: period.start_s)),
-            unobserved_s=to_seconds(unobserved.total),
+    def __init__(self, gaps: Iterable[Gap]) -> None:
+        self.all = sorted(gaps, key=lambda gap: gap.possible)
+        self._starts = [gap.possible.start for gap in self.all]
+        self._widest = max((gap.possible.end - gap.possible.start for gap in self.all), default=0)
+
+    def select(self, span: Span) -> list[Gap]:
+        """Return the gaps that overlap a time."""
+        first = bisect_left(self._starts, span.start - self._widest)
+        candidates = self.all[first : bisect_right(self._starts, span.end)]
+        return [gap for gap in candidates if gap.possible.end > span.start]
+
+    def measure_fault(self, fault: Fault) -> Outage:
+        start, end = fault.span
+        # A request that began just before the fault may be the first that meets it.
+        gaps = (
+            gap if _get_start(gap) >= start - MIN_OUTAGE else clip(gap, start)
+            for gap in self.select(Span(start, end + SETTLING))
         )
+        return summarize([gap for gap in gaps if gap], () if fault.heal is None else (fault.heal,))
 
-    def _list_untried(self, other: _Side) -> Iterable[Span]:
-        """Yield the faults, and the outages of the other side, during which this side had no request.
 
-        Clients that are blocked in writes do not read, and a partition without new records delivers none.
-        """
-        if not self._frame.faults:
-            return
-        units: dict[str, list[tuple[int, int]]] = {}
-        for request in self._requests:
-            units.setdefault(request.unit, []).append((request.start, request.end))
-        tried = {unit: Spans(spans) for unit, spans in units.items()}
-        yield from (
-            fault
-            for fault in self._frame.faults
-            if not any(spans.overlaps(*fault) for spans in tried.values())
-        )
-        for unit, (start, end), _ in (wait for wait in other._waits if wait.is_proven):
-            margin = (end - start) // 4
-            candidates = [tried[unit]] if unit and unit in tried else tried.values()
-            if not any(spans.overlaps(start + margin, end - margin) for spans in candidates):
-                yield Span(start, end)
+def _begins_in(gap: Gap, spans: Spans) -> bool:
+    return spans.overlaps(gap.possible.start, _get_start(gap))
+
+
+def _get_start(gap: Gap) -> int:
+    return (gap.proven or gap.possible).start
+
+
+def _measure_fault(fault: Fault, gaps: Mapping[str, _Gaps], samples: Iterable[Samples]) -> FaultSpan:
+    outages = {name: each.measure_fault(fault) for name, each in gaps.items()}
+    latencies = tuple(filter(None, (each.measure_during(fault.span) for each in samples)))
+    return replace(_describe(fault.span, fault.label, outages), latencies=latencies)
+
+
+def _list_unprovoked(gaps: Mapping[str, Sequence[Gap]], history: History) -> Iterator[FaultSpan]:
+    """Yield a row for each time of outages that began without a fault."""
+    spans = Spans(gap.proven for each in gaps.values() for gap in each if gap.proven)
+    rows: list[dict[str, list[Gap]]] = [{name: [] for name in gaps} for _ in spans]
+    for name, each in gaps.items():
+        for gap in each:
+            if gap.proven:
+                rows[spans.count_ended(gap.proven.start)][name].append(gap)
+    own_faults = _find_own_faults(history) if spans else Spans()
+    for span, row in zip(spans, rows, strict=True):
+        # The workload's own faults cannot stop the probes.
+        has_stopped_probes = bool(row.get("writes") or row.get("reads"))
+        is_own = not has_stopped_probes and own_faults.overlaps(span.start - SETTLING, span.end)
+        yield _describe(span, OWN_FAULT if is_own else "", {name: summarize(row[name]) for name in row})
+
+
+def _describe(span: Span, label: str, outages: Mapping[str, Outage]) -> FaultSpan:
+    writes, reads, output = map(outages.get, ("writes", "reads", "output"))
+    return FaultSpan(to_seconds(span.start), to_seconds(span.end), label, writes, reads, output)
+
+
+def _find_own_faults(history: History) -> Spans:
+    return Spans(
+        (each.start, each.end or history.end_ns)
+        for each in history.operations
+        if each.invoke.extra.get("plan") not in (*PLAIN_PLANS, "abort", "drain")
+    )

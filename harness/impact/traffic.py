@@ -1,15 +1,12 @@
-"""Sorts the operations of a history into reads, writes and deliveries of records."""
+"""Sorts the operations of a history into reads and writes."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
-from typing import Any, Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
 
 from ..api.history.ops import Operation
-from .outages import Frame, Request
-from .records import Records, Transit, is_transfer
-from .spans import Span
+from ..api.probes import Wait
 
 READ: Final = "read"
 WRITE: Final = "write"
@@ -21,74 +18,47 @@ KINDS: Mapping[str, str] = (
     | dict.fromkeys(("send", "enqueue", "txn", "transfer", "acquire"), WRITE)
     | dict.fromkeys(("poll", "consume", "sink", "dequeue", "receive", "watch"), POLL)
 )
-_PRODUCING: Final = ("send", "enqueue")
-_PLAIN_PLANS: Final = (None, "commit", "work")
+PLAIN_PLANS: Final = (None, "commit", "work")
 """With any other plan, the workload itself aborts the operation, or crashes or stalls its client."""
 
 
-@dataclass
-class Traffic:
-    """The requests of a run's main phase."""
-
-    writes: list[Request] = field(default_factory=list)
-    reads: list[Request] = field(default_factory=list)
-    polls: list[Request] = field(default_factory=list)
-    deliveries: list[Request] = field(default_factory=list)
-    """For each record, the time from its acknowledgement until the first consumer received it."""
-    transits: list[Transit] = field(default_factory=list)
-    disruptions: list[Span] = field(default_factory=list)
-    """The operations in which the workload crashed, stalled or removed a client on purpose."""
-    has_pipeline: bool = False
-    """True if the consumers process the records, or are members of a group."""
+class Request(NamedTuple):
+    name: str
+    kind: str
+    wait: Wait
 
 
-def sort_traffic(operations: Iterable[Operation], frame: Frame, kinds: Mapping[str, str]) -> Traffic:
-    """Sort the operations of the main phase. Those without a name in `kinds` are left out."""
-    traffic = Traffic()
-    records = Records()
-    end = frame.end
+def list_requests(operations: Iterable[Operation], end: int, kinds: Mapping[str, str]) -> Iterator[Request]:
+    """Yield the reads and writes that began before `end`, except those that the workload disturbs."""
     for operation in operations:
         invoke, done = operation.invoke, operation.completion
-        kind = kinds.get(invoke.f)
-        if kind is None or invoke.time >= end:
-            continue
-        request = Request(invoke.f, _get_unit(operation), invoke.time, done.time if done else end)
-        request.process, request.node = invoke.process, done.extra.get("node") if done else None
-        request.key = invoke.extra.get("cell", invoke.key)
-        if done is None or done.type != "ok":
-            request.error = str(done.error) if done else "unfinished"
-            request.is_refused = operation.outcome == "fail"
-        if invoke.f == "txn":
+        name, kind = invoke.f, kinds.get(invoke.f)
+        if name == "txn":
             kind = _classify_transaction(invoke.value)
-            request.name = "read-only txn" if kind == READ else "txn"
-        elif done is not None and invoke.f in _PRODUCING and kind == WRITE:
-            records.add_send(request, invoke.value)
-        elif done is not None and (kind == POLL or is_transfer(done.value)):
-            has_records = records.add_poll(invoke.process, request, done.value)
-            request.is_empty = not has_records and request.error is None
-            traffic.has_pipeline |= invoke.f != "poll" or "group" in done.extra
-        plan = invoke.extra.get("plan")
-        if plan not in _PLAIN_PLANS and not request.is_empty:
-            if plan != "abort":
-                traffic.disruptions.append(Span(request.start, request.end))
-        elif kind == POLL or request.is_empty:
-            # A poll may wait for records, so its duration is no sign of an outage.
-            request.start = request.end if request.error is None else request.start
-            traffic.polls.append(request)
-        elif kind is not None:
-            (traffic.writes if kind == WRITE else traffic.reads).append(request)
-    traffic.deliveries = list(records.list_deliveries(end, frame.clients))
-    traffic.transits = list(records.list_transits())
-    return traffic
+            name = "read-only txn" if kind == READ else name
+        if kind not in (READ, WRITE) or invoke.time >= end or invoke.extra.get("plan") not in PLAIN_PLANS:
+            continue
+        wait = Wait(get_partition(operation), invoke.time)
+        if done is not None and done.type == "ok":
+            if is_transfer(done.value) and not done.value["inputs"]:
+                continue  # It has only polled.
+            wait.done = done.time
+        elif done is not None and done.type == "fail":
+            wait.withdrawn = done.time
+        yield Request(name, kind, wait)
 
 
-def _get_unit(operation: Operation) -> str:
+def get_partition(operation: Operation) -> str:
+    """Return the partition to which a record was sent, or an empty string."""
     invoke = operation.invoke
     if invoke.f == "send" and invoke.key is not None:
         return str(invoke.key)
-    if "partition" in invoke.extra:
-        return str(invoke.extra["partition"])
-    return str((operation.completion or invoke).extra.get("shard", ""))
+    return str(invoke.extra.get("partition", ""))
+
+
+def is_transfer(value: Any) -> bool:
+    """Return True for the result of a pipeline's turn."""
+    return isinstance(value, dict) and "inputs" in value
 
 
 def _classify_transaction(steps: Any) -> str | None:

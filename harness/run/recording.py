@@ -8,6 +8,7 @@ import msgspec
 
 from ..api.failures import Failure
 from ..api.node import NodeEvent
+from ..api.probes import Probing
 from ..api.scenarios import Execution
 from ..api.stated_guarantee import Terms
 from ..faults.failovers import Failovers
@@ -121,6 +122,7 @@ class Recording(msgspec.Struct):
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""
     failovers: Failovers | None = None
+    probing: Probing | None = None
     terms: Terms | None = None
     """Those of the stored result, if a run is checked again."""
     attempts: AttemptLog | None = None

@@ -18,6 +18,7 @@ from ..api.error_response import ERROR_RESPONSE
 from ..api.guarantee import ALLOWED, BLAMED, CHECKERS, QUIET_PERIODS, RECOVERY, RECOVERY_S
 from ..api.history.history import History
 from ..api.log_settings import FINAL_PROGRESS
+from ..api.probes import PROBE_INTERVAL
 from ..api.results import Verdict
 from ..api.schedule import Condition, Fault, Schedule
 from ..api.spec import Spec
@@ -365,7 +366,7 @@ def build_spec(
         rate=guarantee.rate,
         time_limit_ms=guarantee.seconds * 1000,
         seed=seed,
-        settings={**COMMON, **replication, **scope, **guarantee.settings, **settings},
+        settings={PROBE_INTERVAL.name: 0, **COMMON, **replication, **scope, **guarantee.settings, **settings},
         schedule=Schedule((*first, *guarantee.faults[1:])) if guarantee.faults else None,
         driver=driver,
     )

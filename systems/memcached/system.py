@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...harness.adapters.homogeneous import HomogeneousSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster
 from ...harness.api.credentials import AUTH
+from ...harness.api.probes import choose_probe_keys
 from ...harness.api.settings import Scope
 from ...harness.api.topology import NodeInfo
+from ..clients.sharding.ring import DISTRIBUTIONS
 from .distribution import MEMCACHED
 
 client = Scope("client")
@@ -60,6 +62,9 @@ class MemcachedSystem(HomogeneousSystem):
         to check.
         """
         return all(cluster.running(node) for node in cluster.members)
+
+    def list_probe_keys(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        return choose_probe_keys(DISTRIBUTIONS[config["memcached.distribution"]](cluster.members))
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         if config["memcached.down"] == "wait":

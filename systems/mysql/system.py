@@ -13,8 +13,9 @@ from ...harness.api.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value
-from ...harness.api.topology import CLIENT_HOST_PREFIX, NodeInfo, Topology
+from ...harness.api.topology import NodeInfo, Topology
 from ..clients.bundled import BundledServer
+from ..clients.session import client_host_number
 from ..clients.sql.client import CAPABILITIES
 from . import GALERA_PORTS
 from .events import RecoveredPosition, State
@@ -43,8 +44,7 @@ class _InnoDbSystem(BundledServer):
         return get_login(cluster)
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
-        slot = host.removeprefix(CLIENT_HOST_PREFIX)
-        node = cluster.members[int(slot) % len(cluster.members) if slot.isdecimal() else 0]
+        node = cluster.members[client_host_number(host) % len(cluster.members)]
         return self.create_pinned_client(node, capability, cluster, host, config)
 
     def create_pinned_client(

@@ -12,6 +12,7 @@ from ...harness.api.events import ProtocolViolation, find_event_classes_in_modul
 from ...harness.api.expiry import Expiry
 from ...harness.api.node import NodeEvent, NodeProgram
 from ...harness.api.permitted_anomalies import Cost, Strain
+from ...harness.api.probes import choose_probe_keys
 from ...harness.api.real_defaults import has_real_defaults
 from ...harness.api.settings import Setting, Value
 from ...harness.api.system import Change, ClusterView, System
@@ -22,7 +23,8 @@ from .catalogue import CATALOGUE, HAZARDS
 from .expiries import list_expiries
 from .guarantee import describe_guarantee
 from .permitted_anomalies import list_permitted_anomalies
-from .ring import get_range_of_key
+from .replication import Replication
+from .ring import Ring, get_range_of_key
 from .settings import PROFILES, REAL_DEFAULTS, SETTINGS
 from .situations import REACHED_BY, REACHED_WITH, SITUATIONS, count_situations
 from .steps import STEPS
@@ -147,6 +149,14 @@ class QuorumSystem(System):
         from .client import CLIENTS
 
         return CLIENTS[capability](cluster, host, config)
+
+    def list_probe_keys(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        """Return one key for each Raft range, or else for each set of replicas."""
+        if config["conflict"] == "raft":
+            return choose_probe_keys(lambda key: get_range_of_key(key, int(config["consensus.ranges"])))
+        ring = Ring(cluster.members, vnodes=int(config["ring.vnodes"]))
+        select = Replication.from_config(config).select_replicas
+        return choose_probe_keys(lambda key: frozenset(select(ring.list_nodes_clockwise_from_key(key))))
 
     def count_situations(self, events: Sequence[NodeEvent]) -> dict[str, int]:
         return count_situations(events)

@@ -117,6 +117,7 @@ class Txn(ReadsLogBack):
         BEYOND_END,
     )
     checkers = ("elle", "log", "liveness", "availability")
+    result_topics = (TOPIC,)
     default_rate = 30.0
     default_concurrency = 5
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Progress, Watches, WatchEvent
+from ...harness.api.probes import is_probe
 
 BUFFER_SIZE = 1_000
 """The number of items that are read ahead.
@@ -125,7 +126,8 @@ class WatchStream:
         try:
             async with contextlib.aclosing(self._store.watch(start)) as items:
                 async for item in items:
-                    await buffer.put(item)
+                    if not (isinstance(item, WatchEvent) and is_probe(item.key)):
+                        await buffer.put(item)
         except Exception as error:
             await buffer.put(error)
         else:

@@ -10,6 +10,7 @@ from typing import Any, Literal
 import msgspec
 
 from ...api.errors import make_unknown_name_error
+from ...api.probes import PROBE_INTERVAL
 from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 
@@ -98,7 +99,8 @@ class ScenarioGroup(msgspec.Struct, frozen=True):
             time_limit_ms=scenario.time_limit_ms,
             rate=scenario.rate,
             concurrency=scenario.clients,
-            settings={**self.cluster.settings, **scenario.settings},
+            # A scenario follows one partition or key, and writes to it steadily.
+            settings={PROBE_INTERVAL.name: 0, **self.cluster.settings, **scenario.settings},
             schedule=Schedule(scenario.faults) if scenario.faults else None,
             seed=seed,
         )

@@ -4,7 +4,6 @@ scenario.
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -12,12 +11,13 @@ from msgspec.structs import replace
 
 from ...api.history.history import History
 from ...api.history.ops import Operation
-from ...api.impact import END_TO_END, Impact, Outage
+from ...api.impact import Impact, Outage
 from ...api.results import Verdict
 from ...api.spec import Spec
-from ...impact.service import measure_service
-from ...impact.spans import SECOND, to_seconds
-from ...impact.traffic import KINDS, READ, WRITE
+from ...impact.outages import Backlog, clip, find_gaps, summarize
+from ...impact.service import collect_requests, sample_requests
+from ...impact.spans import SECOND, Span, Spans
+from ...impact.traffic import KINDS, WRITE, list_requests
 from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan
@@ -218,41 +218,31 @@ def _measure(history: History, whole: Impact, scenario: Scenario, windows: list[
     """Return the measures of the failure in `windows`, without the faults that only set its scene."""
     if any(fault.kind == "slow" for fault in scenario.faults):
         windows = []  # The delay that the scenario adds would pass for an outage.
-    measure = partial(measure_service, end_ns=round(whole.end_s * SECOND), background=BACKGROUND_KINDS)
-    own = measure(history, clients=scenario.clients)
-    writes = own.writes
+    span = Span(round(whole.start_s * SECOND), round(whole.end_s * SECOND))
+    requests = list(list_requests(history.operations, span.end, KINDS))
+    backlogs = dict(collect_requests(requests, span).backlogs)
     if scenario.observer is not None:
-        ops = [
-            op for op in history.ops if op.is_fault or int(op.process) % scenario.clients == scenario.observer
-        ]
-        writes = measure(History(ops)).writes
-    # The consumers of a log only observe its records, and do not stand for the user's.
-    has_reads = any(KINDS.get(each.f) == READ for each in history.operations)
-    # A background fault that begins with the run leaves `whole` without a latency.
-    latencies = tuple(each for each in whole.latencies or own.latencies if each.operation != END_TO_END)
-    return replace(
-        whole,
-        writes=_clip(writes, windows),
-        reads=_clip(own.reads, windows) if has_reads else None,
-        latencies=latencies,
-        measures=(),
+        own = (
+            each for each in history.operations if int(each.process) % scenario.clients == scenario.observer
+        )
+        backlogs["writes"] = Backlog([each.wait for each in list_requests(own, span.end, KINDS)], span)
+    # A background fault may begin with the run, and does not disturb the latency.
+    failures = Spans(
+        (window.start_ns, span.end)
+        for window in effective_spans(history)
+        if scenario.faults[window.fault].kind not in BACKGROUND_KINDS
     )
+    calm = (each.measure_outside(failures, span) for each in sample_requests(requests))
+    writes, reads = (_measure_from(backlogs.get(name), windows) for name in ("writes", "reads"))
+    return replace(whole, writes=writes, reads=reads, latencies=tuple(filter(None, calm)), measures=())
 
 
-def _clip(outage: Outage | None, windows: list[FaultWindow]) -> Outage | None:
-    """Keep the complete outages from the failure on. The clients of a scenario return to a failed node on
-    purpose, so partial ones do not describe the configuration.
-    """
-    if outage is None or not windows:
+def _measure_from(backlog: Backlog | None, windows: list[FaultWindow]) -> Outage | None:
+    """Return the outages from the failure on."""
+    if backlog is None or not windows:
         return None
-    start_s = to_seconds(min(window.start_ns for window in windows))
-    periods = tuple(
-        replace(each, start_s=max(each.start_s, start_s))
-        for each in outage.periods
-        if each.end_s > start_s and not each.partial
-    )
-    seconds = [each.seconds for each in periods]
-    return replace(outage, total_s=round(sum(seconds), 3), longest_s=max(seconds, default=0), periods=periods)
+    start = min(window.start_ns for window in windows)
+    return summarize(list(filter(None, (clip(gap, start) for gap in find_gaps(backlog)))))
 
 
 def _writes_stopped(outage: FaultWindow, writes: list[Operation]) -> bool:

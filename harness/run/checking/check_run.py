@@ -95,6 +95,7 @@ def check_and_explain(
         has_driver=bool(spec.driver),
         has_recovered=recording.phases.recovered_ns is not None,
         is_overloaded=recording.is_overloaded,
+        probing=recording.probing,
     )
     nemesis_on = scheduled > 0 or spec.nemesis != "none"
     result = compute_verdict(

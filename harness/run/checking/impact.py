@@ -14,8 +14,9 @@ from ...api.real_defaults import compare_defaults
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.system import System
+from ...impact.evidence import collect_evidence, get_kinds
 from ...impact.loss import add_loss, is_accepted
-from ...impact.service import get_kinds, measure_run
+from ...impact.service import measure_service
 from ..recording import READS_SKIPPED, Phases
 from .verdict import RunResult
 
@@ -31,7 +32,11 @@ def measure_impact(
     workload = registry.load("workloads", spec.workload)
     config = fill_default_settings(workload, fill_default_settings(system, spec.config))
     given = merge_profile_with_user_settings(spec.profile, spec.settings, spec.system, system)
-    service = measure_run(history, context)
+    checkers = (each.checker for each in result.results if each.checker in registry.list_names("checkers"))
+    waits = [
+        wait for name in checkers for wait in registry.load("checkers", name).list_waits(history, context)
+    ]
+    service = measure_service(history, collect_evidence(history, context, workload, waits))
     # A final phase may also write, and a write that it aborts leaves `read_back_ns` unset.
     has_accepted = any(is_accepted(anomaly) for each in result.results for anomaly in each.anomalies)
     is_read_back = phases.read_back_ns is not None or (result.verdict is Verdict.VALID and not has_accepted)
@@ -46,7 +51,23 @@ def measure_impact(
         service,
         latencies=(*whole, *service.latencies),
         measures=tuple(own[:MAX_MEASURES]),
+        cpu_wait_share=context.probing.cpu_wait_share if context.probing else None,
         simulated=registry.is_simulated(spec.backend),
         timeouts=dict(system.list_short_timeouts(config, workload.get_required_capabilities(config))),
         defaults=compare_defaults(system, given, config),
+    )
+
+
+def keep_service(stored: Impact, measured: Impact) -> Impact:
+    """Give a run without probes that is checked again the outages and the latencies that it has stored."""
+    kept = ("writes", "reads", "latencies")
+    unmeasured = {key: why for key, why in measured.unmeasured.items() if key not in kept}
+    return msgspec.structs.replace(
+        measured,
+        writes=stored.writes,
+        reads=stored.reads,
+        latencies=stored.latencies,
+        faults=stored.faults,
+        unprovoked=stored.unprovoked,
+        unmeasured=unmeasured | {key: why for key, why in stored.unmeasured.items() if key in kept},
     )

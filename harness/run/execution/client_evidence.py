@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from ...api.client_reports import DEFECTS, BugReport, Report
 from ...api.data_files import CORRUPTION_KINDS
 from ...api.failures import IMPOSSIBLE_REPLY, Failure
+from ...api.probes import is_probe
 from ...client_log import CURRENT_HOST
 from ..recording import CLIENT_ERROR
 from .context import RunContext
@@ -16,6 +17,8 @@ MAX_FAILURES = 10_000
 
 
 def record_report(run: RunContext, workers: Sequence[Worker], report: Report) -> None:
+    if is_probe(CURRENT_HOST.get()):
+        return
     if isinstance(report, BugReport):
         run.report(f"a client of chaos raised {report.error}", report.trace, code=CLIENT_ERROR)
         return

@@ -152,6 +152,11 @@ def execute_and_check_planned_run(
             store.write_failures(folder, recording.failures)
         except UserError as error:
             recording.cleanup.append(str(error))
+    if folder is not None and recording.probing is not None:
+        try:
+            store.write_probing(folder, recording.probing)
+        except UserError as error:
+            recording.cleanup.append(str(error))
     checkers = (*plan.workload.checkers, *read_names(plan.spec.config, CHECKERS))
     if strict and not recording.problems:
         recording.problems += find_unreached_subjects(plan, recording.events, history)

@@ -33,6 +33,8 @@ from ..health.exit_monitor import ExitMonitor, describe_unexpected_exit
 from ..health.health_checks import HealthChecks
 from ..planning.nemesis_selection import list_nemesis_limits
 from ..planning.plan import Plan
+from ..probes.events import omit_probes
+from ..probes.session import create_probes
 from ..recording import EXITED, INTERRUPTED, OUT_OF_TIME, Interrupt, Recording, RunProgress
 from . import startup
 from .client_evidence import record_report
@@ -124,8 +126,9 @@ class Runner:
         run.progress.deadline_ns = None
         run.begin_phase("check")
 
-    def _handle_event(self, run: RunContext, view: ClusterView, event: NodeEvent) -> None:
-        if run.health is not None and run.health.contract.has_caused(event):
+    def _handle_event(self, run: RunContext, view: ClusterView, emitted: NodeEvent) -> None:
+        event = omit_probes(emitted)
+        if event is None or (run.health is not None and run.health.contract.has_caused(event)):
             return
         self._recording.events.append(event)
         self._record_event(event)
@@ -146,8 +149,13 @@ class Runner:
             return
         test = self._create_test(run)
         await startup.set_up_workload(run, test)
+        if probes := create_probes(plan, test):
+            run.show_wait("the probes' setup", test.config["setup.timeout.ms"])
+            await probes.set_up()
+            self._recording.probing = probes.probing
         await run.cluster.flush_disks()
         injector = self._injector = self._create_injector(run, view)
+        injector.site.probe_links.hosts = probes.hosts if probes else ()
         self._recording.waits = injector.pacer.waits
         if not plan.workload.checks_exits:
             run.exits = ExitMonitor(
@@ -171,7 +179,8 @@ class Runner:
                 run.show_wait("the drivers to start", start_ms)
                 await asyncio.gather(*(worker.open_slow_client(start_ms) for worker in group.workers))
             async with recover_from_outages(run, injector):
-                await self._main.run()
+                async with probes.running(is_simulated=run.simulated) if probes else contextlib.nullcontext():
+                    await self._main.run()
                 if not run.should_abort:
                     async with health.probe_recovery(group.run):
                         await early_end.limit("recovery", heal_and_recover(run, injector))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...api import expiry, nemesis_settings
 from ...api.durations import derive_waits
+from ...api.probes import PROBE_INTERVAL, PROBE_KEYS
 from ...api.settings import Scope, Setting
 from ...drivers.system import SETTINGS as DRIVER_SETTINGS
 from ...explain import needed_steps
@@ -65,6 +66,8 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=1,
     ),
     VIOLATION_WAIT,
+    PROBE_INTERVAL,
+    PROBE_KEYS,
     stalls.TIMEOUT,
     storage_checks.TIMEOUT,
     replica_reads.SETTING,

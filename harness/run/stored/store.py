@@ -7,6 +7,7 @@ can read.
         history.jsonl    client operations and faults, one event per line
         events.jsonl     events emitted by the nodes
         failures.json    evidence of crashes, failed recoveries, stalls and inconsistent storage, if any
+        probes.json      the requests of the probes, from which the outages are measured
         result.json      the verdict
         report.html, clients.log, node logs, trace.jsonl
     chaos-runs/latest    a link to the newest run
@@ -36,6 +37,7 @@ from ...api.history.history import History, HistoryWriter, read_history
 from ...api.history.ops import Op
 from ...api.masking import has_registered_secrets, mask_secrets_in_nested_settings, mask_secrets_in_text
 from ...api.node import NodeEvent
+from ...api.probes import Probing
 from ...api.registry import get_system_display_name, is_adapter_file_path
 from ...api.schedule import Schedule
 from ...api.spec import Spec
@@ -51,6 +53,7 @@ HISTORY = "history.jsonl"
 EVENTS = "events.jsonl"
 RESULT = "result.json"
 FAILURES = "failures.json"
+PROBES = "probes.json"
 
 
 def encode_pretty_json(value: Any) -> bytes:
@@ -232,6 +235,26 @@ def read_failures(folder: Path) -> list[Failure]:
         return []
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise UserError(f"{path}: cannot read the run's failures: {error}: restore the file") from None
+
+
+def write_probing(folder: Path, probing: Probing) -> None:
+    try:
+        write_atomically(folder / PROBES, msgspec.json.encode(probing) + b"\n")
+    except OSError as error:
+        raise _make_write_error(error, folder) from None
+
+
+def read_probing(folder: Path) -> Probing | None:
+    """Read what a run's probes recorded. A run without probes has no such file."""
+    path = folder / PROBES
+    if not path.exists():
+        return None
+    try:
+        return msgspec.convert(read_json(path), Probing)
+    except msgspec.ValidationError as error:
+        raise UserError(
+            f"{path}: cannot read the run's probes: {error}: restore or remove the file"
+        ) from None
 
 
 def read_result(folder: Path, form: type[T]) -> T:

@@ -8,6 +8,7 @@ import msgspec
 from kio.schema.metadata.v12.request import MetadataRequest
 
 from ....harness.api.cluster import Cluster
+from ....harness.api.probes import is_probe
 from ...clients.kafka.wire.channel import Channel
 
 PROBE_HOST = "health-probe"
@@ -45,6 +46,7 @@ async def _query_one_broker(cluster: Cluster, name: str, brokers: int) -> Broker
         all_in_sync=all(
             partition.leader_id >= 0 and set(partition.isr_nodes) == set(partition.replica_nodes)
             for topic in response.topics
+            if not is_probe(topic.name)
             for partition in topic.partitions
         ),
     )

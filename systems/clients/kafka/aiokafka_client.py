@@ -30,6 +30,7 @@ from ....harness.api.errors import UserError
 from ....harness.api.log_records import adapt_producer
 from ....harness.api.log_settings import COMPRESSION, RECORD_FIELDS, VARIED_FETCHES
 from ....harness.api.node import Address
+from ....harness.api.probes import is_probe
 from . import kip890, open_transactions
 from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
@@ -38,6 +39,7 @@ from .contract.suite import Suite
 from .exchanges import trace_exchanges
 from .fetch_limits import vary_fetch_limits
 from .join_timeout import extend_join_timeout
+from .least_loaded import prefer_least_loaded
 from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
@@ -88,6 +90,8 @@ class AiokafkaLog:
         """Whether JoinGroup may take longer than other requests (see `join_timeout`)."""
         self.grows_topics = False
         """Whether to add the missing partitions to a topic that the server already has."""
+        self.has_all_requests = True
+        """False for a server that may lack replica assignments and leader epochs."""
         self._has_fields = bool(self._config.get(RECORD_FIELDS.name))
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
@@ -107,9 +111,37 @@ class AiokafkaLog:
         self, topic: str, *, partitions: int, replication_factor: int, config: Mapping[str, str] | None = None
     ) -> None:
         """Create a topic, and wait for its leaders. Raises `UserError` if the server rejects `config`."""
-        entries = sorted(self.adapt_topic_config(config or {}).items())
+        placed = self.place_replicas(topic, partitions, replication_factor)
+        await self._create_topic(topic, partitions, replication_factor, config or {}, placed)
+
+    async def mirror_topics(self, topic: str, originals: Collection[str], *, replication_factor: int) -> int:
+        if not self.has_all_requests:
+            return 0
+        async with self._open_aiokafka_client() as client, translate_aiokafka_errors():
+            metadata = await client.fetch_all_metadata()
+        partitions = (each for name in originals for each in metadata._partitions.get(name, {}).values())
+        placed = {tuple(each.replicas) for each in partitions}
+        brokers = sorted(broker.nodeId for broker in metadata.brokers())
+        leaders = {replicas[0] for replicas in placed}
+        placed |= {
+            tuple((brokers[place:] + brokers[:place])[:replication_factor])
+            for place, broker in enumerate(brokers)
+            if broker not in leaders
+        }
+        await self._create_topic(topic, len(placed), replication_factor, {}, sorted(map(list, placed)))
+        return len(placed)
+
+    async def _create_topic(
+        self,
+        topic: str,
+        partitions: int,
+        replication_factor: int,
+        config: Mapping[str, str],
+        placed: Sequence[Sequence[int]],
+    ) -> None:
+        entries = sorted(self.adapt_topic_config(config).items())
         wanted: tuple[Any, ...] = (topic, partitions, replication_factor, [], entries)
-        if placed := self.place_replicas(topic, partitions, replication_factor):
+        if placed:
             # A request with assignments must have -1 for both numbers.
             wanted = (topic, -1, -1, list(enumerate(placed)), entries)
         async with (
@@ -219,13 +251,18 @@ class AiokafkaLog:
     def _add_recovery(self, client: Any) -> None:
         if self._config["metadata.recovery.strategy"] == "rebootstrap":
             add_rebootstrap(client, self._brokers)
+        # The workload replaces a client after a timeout, whereas a probe has to recover by itself.
+        if is_probe(self._host):
+            prefer_least_loaded(client)
 
     def _create_library_consumer(self, **options: Any) -> Any:
         if self._plain:
             consumer = AIOKafkaConsumer(**options)
         else:
             consumer = kip890.Consumer(**options)
-            consumer.detects_truncation = self._config[DETECT_TRUNCATION]
+            consumer.detects_truncation = self._config[DETECT_TRUNCATION] or (
+                is_probe(self._host) and self.has_all_requests
+            )
             consumer.verifies_out_of_range = self._config["verify.out.of.range"]
             consumer.verifies_end_offsets = self.verifies_end_offsets
             self._add_recovery(consumer._client)

@@ -117,6 +117,7 @@ class KafkaProtocol(WireProtocol):
         log.negotiates_init = True
         log.extends_joins = True
         log.grows_topics = True
+        log.has_all_requests = False
         log.verifies_end_offsets = self._uses_transactions
         return log
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
+from ....harness.api.probes import is_probe
 from ....harness.api.wire_protocol import PROBE_HOST
 from .leaders import name_brokers
 from .negotiation import BrokerProbe
@@ -37,11 +38,16 @@ async def check_health(cluster: Cluster, names: dict[int, str]) -> str:
                 lacking = str(error)
             if lacking:
                 return f"{node}: {lacking}"
-            topics[node] = {topic.name for topic in metadata.topics if not topic.is_internal}
+            topics[node] = {topic.name for topic in _list_topics(metadata) if not topic.is_internal}
     for node, listed in topics.items():
         if absent := set().union(*topics.values()) - listed:
             return f"{node} does not list topic {min(absent)}, so the nodes may not form one cluster"
     return ""
+
+
+def _list_topics(metadata: Any) -> list[Any]:
+    """Return the topics except that of the probes, which must not change a verdict."""
+    return [topic for topic in metadata.topics if not is_probe(topic.name)]
 
 
 def _identify_brokers(cluster: Cluster, node: str, metadata: Any) -> dict[int, str]:
@@ -60,7 +66,7 @@ def _identify_brokers(cluster: Cluster, node: str, metadata: Any) -> dict[int, s
 
 
 async def _check_partitions(metadata: Any, leaders: dict[int, BrokerProbe]) -> str:
-    for topic in metadata.topics:
+    for topic in _list_topics(metadata):
         for each in topic.partitions:
             name = f"{topic.name}/{each.partition_index}"
             if each.leader_id not in leaders:

@@ -91,6 +91,7 @@ class Eos(ReadsLogBack):
     explored_settings: Mapping[str, Sequence[Value]] = {"eos.partitions": (2, 4)}
     settings = SETTINGS
     checkers = ("exactly-once", "log", "availability")
+    result_topics = (OUTPUT,)
     default_rate = 40.0
     default_concurrency = 6
 
@@ -126,6 +127,9 @@ class Eos(ReadsLogBack):
 
     def list_variations(self, config: Mapping[str, Any]) -> Iterable[Variation]:
         return list_transaction_variations(HOLD)
+
+    def find_input(self, result: str) -> str:
+        return result.partition("=")[2].rpartition(" by ")[0]
 
     def subjects(self, config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
         return {

@@ -1,0 +1,92 @@
+"""The names, the settings and the records of probes, which keep work waiting so that an outage shows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from .settings import Scope
+
+if TYPE_CHECKING:
+    from .spec import Spec
+
+PROBE_PREFIX = "chaos-probe"
+"""The start of the name of every topic, key and host of the probes."""
+PROBE_TOPIC = f"{PROBE_PREFIX}s"
+MAX_PROBE_KEYS = 24
+_CANDIDATE_KEYS = 500
+
+PROBE_INTERVAL = Scope("harness")(
+    "probe.interval.ms",
+    500,
+    "Time between two probes of each partition or shard, which measure the outages (0: no probes)",
+    minimum=0,
+    maximum=60_000,
+)
+PROBE_KEYS = Scope("harness")(
+    "probe.keys",
+    0,
+    "Number of keys that the probes of a store use (0: one for each shard that chaos knows)",
+    minimum=0,
+    maximum=MAX_PROBE_KEYS,
+)
+
+
+class Wait(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
+    """A piece of work, which waits until it or later work of its unit completes. Times are in nanoseconds."""
+
+    unit: str
+    """The partition or shard."""
+    start: int
+    done: int | None = None
+    sent: int | None = None
+    """When the input was sent, if the wait began only with its acknowledgement."""
+    paused: int = 0
+    """How long the consumer that completed the work had paused before that turn."""
+    withdrawn: int | None = None
+    """When the work stopped waiting, because it was rejected and nothing retries it."""
+
+
+class Probing(msgspec.Struct):
+    """What the probes of one run recorded."""
+
+    start: int = 0
+    end: int = 0
+    writes: list[Wait] = []
+    reads: list[Wait] = []
+    """In a log, the way of each write to the observer."""
+    repeated_writes: list[Wait] = []
+    repeated_reads: list[Wait] = []
+    """The requests that were sent to the other nodes of a store, because the first was late or failed."""
+    is_log: bool = False
+    results: dict[str, int] = {}
+    """When the observer first saw each record of `Workload.result_topics`."""
+    pauses: list[tuple[int, int]] = []
+    """The times in which the harness did not get to run the probes."""
+    unmeasured: dict[str, str] = {}
+    """Why there are no `writes`, or no `reads`."""
+    cpu_wait_share: float | None = None
+
+
+def is_probe(name: object) -> bool:
+    """Return True for the name of a topic, a key or a host of the probes."""
+    return isinstance(name, str) and name.startswith(PROBE_PREFIX)
+
+
+def without_probes(spec: Spec) -> Spec:
+    """Turn the probes off unless the user has set them, for runs that only look for bugs."""
+    return msgspec.structs.replace(spec, settings={PROBE_INTERVAL.name: 0, **spec.settings})
+
+
+def list_probe_keys(count: int) -> list[str]:
+    return [f"{PROBE_PREFIX}-key-{number}" for number in range(count)]
+
+
+def choose_probe_keys(find_shard: Callable[[str], Hashable]) -> list[str]:
+    """Return one key for each shard, given a function that finds the shard of a key."""
+    keys: dict[Hashable, str] = {}
+    for key in list_probe_keys(_CANDIDATE_KEYS):
+        keys.setdefault(find_shard(key), key)
+    return list(keys.values())[:MAX_PROBE_KEYS]

@@ -1,0 +1,91 @@
+"""Follows each acknowledged input of a group, a transaction or a pipeline until its result is visible."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from ..api.history.history import History
+from ..api.history.ops import Op, Operation, Process
+from ..api.probes import Wait
+from .spans import Span, Spans
+from .traffic import POLL, get_partition, is_transfer
+
+
+class Turn(NamedTuple):
+    """An operation in which a consumer asks for inputs."""
+
+    operation: Operation
+    pause: Span | None
+    """The time for which the workload held the consumer back before it, to keep its rate."""
+
+
+def list_turns(
+    history: History, kinds: Mapping[str, str], absences: Mapping[int, Spans], slots: int
+) -> list[Turn]:
+    """Return the turns of all consumers. `absences` has the faults that struck the client of each slot."""
+    turns = []
+    idle_since: dict[Process, int] = {}
+    for operation in history.operations:
+        invoke, done = operation.invoke, operation.completion
+        if kinds.get(invoke.f) == POLL or (invoke.f == "transfer" and is_transfer((done or invoke).value)):
+            pause = Span(idle_since[invoke.process], invoke.time) if invoke.process in idle_since else None
+            struck = absences.get(invoke.process % slots) if isinstance(invoke.process, int) else None
+            turns.append(Turn(operation, None if pause and struck and struck.overlaps(*pause) else pause))
+        if done is not None:
+            idle_since[invoke.process] = done.time
+    return turns
+
+
+def list_waits(history: History, turns: Iterable[Turn], visible: Mapping[str, int] | None) -> list[Wait]:
+    """Return the wait of each input, for each group that consumes it.
+
+    `visible` has the time at which an observer saw the result of each input. Without it, a result is visible
+    at the end of a successful turn.
+    """
+    receipts: dict[str, dict[str, tuple[int, int]]] = {}
+    takes_batches = True
+    for operation, pause in turns:
+        if (done := operation.completion) is None or done.type != "ok":
+            continue
+        takes_batches &= not isinstance(done.value, str)
+        received = receipts.setdefault("" if visible is not None else str(done.extra.get("group", "")), {})
+        receipt = done.time, pause.end - pause.start if pause else 0
+        if visible is None or is_transfer(done.value):
+            for value in _list_values(done.value["inputs"] if is_transfer(done.value) else done.value):
+                received[value] = min(receipt, received.get(value, receipt))
+    waits = []
+    for partition, value, sent, acknowledged in _list_inputs(history):
+        for group, received in (receipts or {"": {}}).items():
+            done_at, paused = received.get(value, (None, 0))
+            done_at = done_at if visible is None else visible.get(value)
+            # A consumer that takes one record in each turn leaves the other partitions waiting by design.
+            unit = f"{group} {partition}".strip() if takes_batches else group
+            waits.append(Wait(unit, min(acknowledged, done_at or acknowledged), done_at, sent, paused))
+    return waits
+
+
+def _list_inputs(history: History) -> Iterator[tuple[str, str, int, int]]:
+    """Yield each acknowledged record's partition and value, and the times of its send and response."""
+    for operation in history.operations:
+        invoke, done = operation.invoke, operation.completion
+        if done is None or done.type != "ok":
+            continue
+        if invoke.f in ("send", "enqueue"):
+            for value in invoke.value if isinstance(invoke.value, list) else (invoke.value,):
+                yield get_partition(operation), str(value), invoke.time, done.time
+        elif invoke.f == "txn":
+            for _, partition, value in _list_sends(invoke):
+                yield str(partition), str(value), invoke.time, done.time
+
+
+def _list_sends(transaction: Op) -> list[Any]:
+    steps = transaction.value if isinstance(transaction.value, list) else ()
+    return [step for step in steps if len(step) == 3 and step[0] == "send"]
+
+
+def _list_values(records: Any) -> list[str]:
+    """Return the value of one record, or those of a list of `[partition, offset, value]`."""
+    if isinstance(records, list | tuple):
+        return [str(each[-1] if isinstance(each, list | tuple) and each else each) for each in records]
+    return [] if records is None or isinstance(records, dict) else [str(records)]

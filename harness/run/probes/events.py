@@ -1,0 +1,24 @@
+"""Keeps the probes' topic and keys out of the nodes' events, which aim faults and measure the coverage."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...api.node import NodeEvent
+from ...api.probes import is_probe
+
+
+def omit_probes(event: NodeEvent) -> NodeEvent | None:
+    """Return an event without what it says about the probes, or None if it concerns only them."""
+    kept: dict[str, Any] = {}
+    for name, value in event.fields.items():
+        if is_probe(value):
+            return None
+        if isinstance(value, Mapping) and any(map(is_probe, value)):
+            kept[name] = {key: each for key, each in value.items() if not is_probe(key)}
+        elif isinstance(value, list | tuple) and any(map(is_probe, value)):
+            kept[name] = [each for each in value if not is_probe(each)]
+    return replace(event, fields={**event.fields, **kept}) if kept else event

@@ -1,0 +1,188 @@
+"""The probe of a store, a database or a queue: a write and a read of one key on each shard.
+
+The requests take the nodes in turn. One that fails or is late is repeated at all other nodes, so that a shard
+counts as down only if no node serves it, however long a single client would need to move on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ...api.capabilities import DefiniteFailure
+from ...api.probes import PROBE_KEYS, PROBE_PREFIX, Probing, Wait, list_probe_keys
+from ...api.workload import Test
+from .tasks import describe_refusal, spawn_quietly
+
+Operation = Callable[[Any, str, int], Awaitable[object]]
+"""Sends a request, given a client, a key and a number that no other request has."""
+LATE_S = 0.1
+MAX_OPEN = 4
+"""The open requests of one kind for one key at one node. Each takes one of the server's connections."""
+ATTEMPTS = 3
+CLOSE_S = 1.0
+LEASE_MS = 5_000
+
+
+async def _write_sibling(client: Any, key: str, number: int) -> None:
+    await client.put(key, number, (await client.get(key)).context)
+
+
+async def _write_item(client: Any, key: str, number: int) -> None:
+    await client.interact(lambda transaction: transaction.write(key, number))
+
+
+async def _read_item(client: Any, key: str, number: int) -> None:
+    await client.interact(lambda transaction: transaction.read(key), read_only=True)
+
+
+async def _take_lock(client: Any, key: str, number: int) -> None:
+    await client.release(name := f"{key}-{number}", await client.acquire(name, LEASE_MS))
+
+
+async def _receive(client: Any, key: str, number: int) -> None:
+    if (delivery := await client.receive(key)) is not None and delivery.receipt is not None:
+        await client.acknowledge(key, delivery.receipt)
+
+
+class Operations(NamedTuple):
+    writes: Operation
+    reads: Operation | None
+
+
+OPERATIONS: Mapping[str, Operations] = {
+    "siblings": Operations(_write_sibling, lambda c, key, _: c.get(key)),
+    "key-value": Operations(lambda c, key, n: c.put(key, n), lambda c, key, _: c.get(key)),
+    "counters": Operations(lambda c, key, _: c.add(key, 1), lambda c, key, _: c.value(key)),
+    "sets": Operations(lambda c, key, n: c.add(key, str(n)), lambda c, key, _: c.members(key)),
+    "rows": Operations(lambda c, key, n: c.write(key, {"a": n}), lambda c, key, _: c.read(key)),
+    "transactions": Operations(
+        lambda c, key, n: c.transact([("append", key, n)]), lambda c, key, _: c.transact([("r", key, None)])
+    ),
+    "interactive-transactions": Operations(_write_item, _read_item),
+    "ordered-logs": Operations(lambda c, key, n: c.append(key, str(n)), lambda c, key, _: c.read(key, 0)),
+    "messages": Operations(lambda c, key, n: c.send(key, str(n)), _receive),
+    "locks": Operations(_take_lock, None),
+    "watches": Operations(lambda c, key, n: c.put(key, n), None),
+}
+
+
+class StoreProbe:
+    """Uses the first of `capabilities` whose writes work. Each host's clients begin at another node."""
+
+    def __init__(self, test: Test, capabilities: Sequence[str], probing: Probing) -> None:
+        self._test = test
+        self._capabilities = capabilities
+        self._capability = capabilities[0]
+        self._probing = probing
+        self.hosts = tuple(f"{PROBE_PREFIX}-{number}" for number in range(len(test.topology.founders)))
+        self._keys: Sequence[str] = ()
+        self._idle: dict[str, list[Any]] = {host: [] for host in self.hosts}
+        self._open: Counter[tuple[str, str, str]] = Counter()
+        self._numbers = itertools.count(1)
+        self._error: Exception | None = None
+        self._is_closed = False
+
+    async def set_up(self) -> None:
+        test = self._test
+        chosen = list_probe_keys(test.config[PROBE_KEYS.name])
+        self._keys = chosen or test.system.list_probe_keys(test.cluster, test.config)
+        for capability in self._capabilities:
+            await self._close_clients()
+            self._capability = capability
+            if await self._try("writes"):
+                break
+        else:
+            self._probing.unmeasured = dict.fromkeys(
+                ("writes", "reads"), describe_refusal("writes", self._error)
+            )
+            return
+        if OPERATIONS[self._capability].reads is None:
+            self._probing.unmeasured = {"reads": f"the clients of {self._capability} have no read to probe"}
+        elif not await self._try("reads"):
+            self._probing.unmeasured = {"reads": describe_refusal("reads", self._error)}
+
+    def write(self, number: int) -> None:
+        self._send("writes", number, self._probing.writes, self._probing.repeated_writes)
+
+    def read(self, number: int) -> None:
+        self._send("reads", number, self._probing.reads, self._probing.repeated_reads)
+
+    async def close(self) -> None:
+        self._is_closed = True
+        await self._close_clients()
+        for host in self.hosts:
+            await self._test.cluster.client_host(host).kill()
+
+    async def _try(self, kind: str) -> bool:
+        """Return True if each key is served by some node. This also opens the connections."""
+        for attempt in range(ATTEMPTS):
+            await asyncio.sleep(attempt * LATE_S)
+            waits = [(host, self._create_wait(key)) for key in self._keys for host in self.hosts]
+            await asyncio.wait([self._request(kind, host, wait) for host, wait in waits])
+            if {wait.unit for _, wait in waits if wait.done is not None} == set(self._keys):
+                return True
+            if isinstance(self._error, TimeoutError):
+                break
+        return False
+
+    def _send(self, kind: str, number: int, first: list[Wait], repeated: list[Wait]) -> None:
+        for place, key in enumerate(self._keys):
+            host = self.hosts[(number + place) % len(self.hosts)]
+            first.append(wait := self._create_wait(key))
+            self._request(kind, host, wait)
+            asyncio.get_running_loop().call_later(LATE_S, self._repeat, kind, host, wait, repeated)
+
+    def _repeat(self, kind: str, tried: str, first: Wait, repeated: list[Wait]) -> None:
+        if first.done is None and not self._is_closed:
+            start = self._test.cluster.now_ns()
+            for host in (each for each in self.hosts if each != tried):
+                repeated.append(wait := Wait(first.unit, start))
+                self._request(kind, host, wait)
+
+    def _create_wait(self, key: str) -> Wait:
+        return Wait(key, self._test.cluster.now_ns())
+
+    def _request(self, kind: str, host: str, wait: Wait) -> asyncio.Future[None]:
+        return spawn_quietly(self._test.cluster.client_host(host), self._perform(kind, host, wait))
+
+    async def _perform(self, kind: str, host: str, wait: Wait) -> None:
+        test, idle, place = self._test, self._idle[host], (kind, host, wait.unit)
+        if self._open[place] >= MAX_OPEN:
+            return
+        client = idle.pop() if idle else test.system.client(self._capability, test.cluster, host, test.config)
+        operation: Operation = getattr(OPERATIONS[self._capability], kind)
+        self._open[place] += 1
+        try:
+            async with asyncio.timeout(test.config["op.timeout.ms"] / 1000):
+                await operation(client, wait.unit, next(self._numbers))
+            wait.done = test.cluster.now_ns()
+            idle.append(client)
+        except DefiniteFailure as error:
+            self._error = error
+            idle.append(client)
+        except Exception as error:
+            # As in the workload, a client is replaced after an unknown outcome.
+            self._error = error
+            await _close(client)
+        finally:
+            self._open[place] -= 1
+
+    async def _close_clients(self) -> None:
+        closing = [
+            spawn_quietly(self._test.cluster.client_host(host), _close(idle.pop()))
+            for host, idle in self._idle.items()
+            for _ in range(len(idle))
+        ]
+        if closing:
+            await asyncio.wait(closing, timeout=CLOSE_S)
+
+
+async def _close(client: Any) -> None:
+    with contextlib.suppress(Exception):
+        async with asyncio.timeout(CLOSE_S):
+            await client.close()
