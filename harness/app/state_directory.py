@@ -17,6 +17,17 @@ def get_state_directory(config: Mapping[str, Any], instance: str) -> Path:
     return Path(str(config["app.folder"]), "state", instance).absolute()
 
 
+def detach_open_files(directory: Path) -> None:
+    """Replace each file below a directory with a copy.
+
+    A simulated process that has ended still has its files open. Its locks and unwritten buffers stay with the
+    originals, so its successor finds what the operating system would have left.
+    """
+    for file in list(directory.rglob("*")):
+        if file.is_file() and not file.is_symlink():
+            Path(shutil.copy2(file, directory.with_suffix(".copy"))).replace(file)
+
+
 def reset_state_directories(config: Mapping[str, Any]) -> None:
     """Create an empty state directory for each instance, including the spare one. Raises `UserError` if that
     fails, or if the location holds files that chaos did not create.

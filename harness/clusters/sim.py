@@ -14,7 +14,7 @@ from ..api.abstract_state import DelayedMessage, NodeState
 from ..api.cluster import Backend, Cluster, CutMode, Evidence, LinkQuality, Scenario
 from ..api.credentials import Credentials
 from ..api.data_files import CORRUPTION_KINDS, DataFiles
-from ..api.errors import UserError, find_user_line_in_stack
+from ..api.errors import UserError
 from ..api.events import ClientHost, get_event_kind
 from ..api.expiry import ADVANCE_TIME
 from ..api.failures import NodeExit
@@ -167,7 +167,7 @@ class SimCluster:
         for client in topology.clients:
             world.get_or_create_host(client)
         world.network.on_late_delivery = lambda fields: self._emit_event("network", "late-delivery", fields)
-        world.loop.handle_call_outside_simulation = self._handle_unsupported  # type: ignore[method-assign]
+        world.loop.applications = frozenset(node.name for node in topology.applications)
         world.loop.default_exception_handler = self._report_unhandled_exception  # type: ignore[method-assign]
 
     # lifecycle
@@ -540,19 +540,6 @@ class SimCluster:
         self._write_event_to_trace_file("event", node=node, event=kind, fields=fields)
         for listener in self._listeners:
             self._world.run_callback_as_harness_process(listener, event)
-
-    def _handle_unsupported(self, error: BaseException) -> None:
-        """Handle a simulated program's call to something that the simulator does not support, such as a
-        real socket or thread.
-
-        If the application under test made the attempt, abort the run: it could catch the error and behave
-        differently than in production.
-        """
-        loop = self._world.loop
-        if loop.process.host.name in {node.name for node in self._topology.applications}:
-            loop.crash(UserError(f"{error} (at {find_user_line_in_stack()})"))
-        else:
-            type(loop).handle_call_outside_simulation(loop, error)
 
     def _report_unhandled_exception(self, context: dict[str, Any]) -> None:
         """Record an unhandled asyncio exception as a node event, which is more visible than asyncio's log

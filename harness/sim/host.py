@@ -9,7 +9,8 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from contextvars import Context, ContextVar
-from typing import TYPE_CHECKING, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final
+from weakref import WeakKeyDictionary
 
 from ..client_log import CURRENT_HOST
 from .clock import SimWallClock
@@ -40,6 +41,7 @@ class Process:
         "context",
         "endpoints",
         "exception_handler",
+        "files",
         "graveyard",
         "held",
         "host",
@@ -63,6 +65,8 @@ class Process:
         self.graveyard: list[Any] = []
         self.tasks: list[SimTask[Any]] = []
         self.endpoints: dict[SimTransport, None] = {}
+        self.files: WeakKeyDictionary[IO[Any], None] = WeakKeyDictionary()
+        """The real files that the process has opened for writing."""
         self.on_death: list[Callable[[], None]] = []
         self.exception_handler: Callable[[Any, dict[str, Any]], Any] | None = None
         self.context: Context = Context()

@@ -16,8 +16,9 @@ from contextvars import Context, copy_context
 from heapq import heapify, heappop, heappush
 from typing import Any, Final, TypeVar
 
+from ..api.errors import UserError, find_user_line_in_stack
 from .choices import TIE, Choices
-from .errors import ProcessKilled, SimulationDeadlockError
+from .errors import EscapesSimulationError, ProcessKilled, SimulationDeadlockError
 from .handles import Handle, TimerHandle
 from .host import CURRENT, DEAD, Process
 from .tasks import SimFuture, SimTask
@@ -54,6 +55,10 @@ class SimLoop(UnsupportedLoopCalls):
         self.callbacks = 0
         self.ended = False
         """True after the simulation has ended. New callbacks are then discarded."""
+        self.applications: frozenset[str] = frozenset()
+        """The hosts that run a user's application."""
+        self.writable_directory = ""
+        """The real directory below which simulated programs may write, if there is one."""
         self._ready: deque[Handle] = deque()
         self._heap: list[_Entry] = []
         self._sequence = 0
@@ -323,7 +328,26 @@ class SimLoop(UnsupportedLoopCalls):
         self.prepare_for_gc()
         gc.collect(2 if self._collections % 50 == 0 else 1 if self._collections % 5 == 0 else 0)
 
+    def collect_all_garbage(self) -> None:
+        """Run the finalizers of all unreachable objects now, outside the running process."""
+        running, self.process = self.process, self.kernel
+        self.prepare_for_gc()
+        gc.collect()
+        self.process = running
+
     # failures
+
+    def reject_call(self, call: str, instead: str) -> EscapesSimulationError:
+        """Return the error for a call that would leave the simulation.
+
+        If a user's application made the call, also abort the run. The application could catch the error or
+        exit, and would then be blamed for behaviour that it does not have in production.
+        """
+        error = EscapesSimulationError(call, instead)
+        if self.process.host.name in self.applications:
+            place = find_user_line_in_stack()
+            self.crash(UserError(f"{error} (at {place}); or run the application as a process (--on local)"))
+        return error
 
     def _handle_callback_error(self, handle: Handle, error: BaseException) -> None:
         if isinstance(error, ProcessKilled):

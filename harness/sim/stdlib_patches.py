@@ -22,10 +22,10 @@ import types
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from . import datetime_patches
-from .errors import EscapesSimulationError
 
 if TYPE_CHECKING:
     from .streams import StreamLoop
@@ -76,7 +76,7 @@ REFUSED: Final = {
     "os.posix_spawn": "a simulated host cannot start another process; run the program as a coroutine",
     "os.system": "a simulated host cannot start another process; run the program as a coroutine",
     "select.select": "use asyncio's streams or create_connection",
-    "open for writing": "simulated programs cannot write real files; use NodeEnvironment.disk",
+    "open for writing": "an application can write only below $STATE_DIR, and a node to NodeEnvironment.disk",
 }
 """Maps each call that raises `EscapesSimulationError` to advice on what to use instead."""
 
@@ -88,6 +88,7 @@ NOT_COVERED: Final = {
         "affects the order of sets of strings in third-party code; the chaos command sets it to 0"
     ),
     "reading files": "open() still reads real files, because lazy imports and tracebacks need them",
+    "file metadata": "the times of real files and the order of a directory listing are the file system's",
     "asyncio.Future() created directly": "hashes by identity; loop.create_future() does not",
 }
 """Maps each source of nondeterminism that is not virtualized to an explanation."""
@@ -126,7 +127,7 @@ def _wrap_to_raise_in_simulation(real: Callable[..., Any], name: str) -> Callabl
         loop = _get_active_simulation_loop()
         if loop is None:
             return real(*args, **kwargs)
-        error = EscapesSimulationError(f"{name}()", REFUSED[name])
+        error = loop.reject_call(f"{name}()", REFUSED[name])
         loop.handle_call_outside_simulation(error)
         raise error
 
@@ -184,9 +185,22 @@ def _guarded_open(file: Any, mode: str = "r", *args: Any, **kwargs: Any) -> Any:
     writes = any(c in mode for c in "wax+") and "__pycache__" not in str(file)
     # Writes to __pycache__ are allowed: an import may compile a module, and pytest caches the result with
     # `open`.
-    if writes and loop is not None and loop.process.host.name != "harness":
-        raise EscapesSimulationError(f"open({file!r}, {mode!r})", REFUSED["open for writing"])
-    return _real_open(file, mode, *args, **kwargs)
+    if not writes or loop is None or loop.process.host.name == "harness":
+        return _real_open(file, mode, *args, **kwargs)
+    if not _is_writable(loop, file):
+        raise loop.reject_call(f"open({file!r}, {mode!r})", REFUSED["open for writing"])
+    opened = _real_open(file, mode, *args, **kwargs)
+    loop.process.files[opened] = None
+    return opened
+
+
+def _is_writable(loop: StreamLoop, file: Any) -> bool:
+    if not loop.writable_directory:
+        return False
+    if isinstance(file, int):  # The file is open already, as after `tempfile.mkstemp`.
+        return True
+    path = Path(os.fsdecode(file)).resolve()
+    return path.is_relative_to(loop.writable_directory) or path == Path(os.devnull)
 
 
 def _make_uuid_generator(version: int) -> Callable[..., uuid.UUID]:

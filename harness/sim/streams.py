@@ -7,7 +7,6 @@ import socket
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from .errors import EscapesSimulationError
 from .loop import SimLoop
 from .server import SimServer
 
@@ -31,7 +30,7 @@ class StreamLoop(SimLoop):
         **ignored: Any,
     ) -> tuple[asyncio.Transport, Any]:
         """Open a simulated TCP connection. Options such as `family`, `flags` and `local_addr` are ignored."""
-        _reject_ssl_and_sock_arguments(ssl, sock, "loop.create_connection")
+        _reject_ssl_and_sock_arguments(self, ssl, sock, "loop.create_connection")
         if port is None:
             raise ValueError("host and port was not specified and no sock specified")
         process = self.process
@@ -54,7 +53,7 @@ class StreamLoop(SimLoop):
         """Create a simulated TCP server. It listens on all addresses of the calling host, whichever one
         `host` names.
         """
-        _reject_ssl_and_sock_arguments(ssl, sock, "loop.create_server")
+        _reject_ssl_and_sock_arguments(self, ssl, sock, "loop.create_server")
         process = self.process
         names = [host] if isinstance(host, str) or host is None else list(host)
         for name in names:
@@ -77,7 +76,7 @@ class StreamLoop(SimLoop):
         """Create a simulated UDP socket. Options such as `family`, `reuse_port` and `allow_broadcast` are
         ignored.
         """
-        _reject_ssl_and_sock_arguments(None, sock, "loop.create_datagram_endpoint")
+        _reject_ssl_and_sock_arguments(self, None, sock, "loop.create_datagram_endpoint")
         process = self.process
         if local_addr is not None and self.network.resolve(local_addr[0], process.host) is not process.host:
             raise OSError(
@@ -129,10 +128,10 @@ class StreamLoop(SimLoop):
         return False
 
 
-def _reject_ssl_and_sock_arguments(ssl: Any, sock: Any, call: str) -> None:
+def _reject_ssl_and_sock_arguments(loop: SimLoop, ssl: Any, sock: Any, call: str) -> None:
     if ssl:
-        raise EscapesSimulationError(f"{call}(ssl=...)", "TLS is not simulated; use plain connections")
+        raise loop.reject_call(f"{call}(ssl=...)", "TLS is not simulated; use plain connections")
     if sock is not None:
-        raise EscapesSimulationError(
+        raise loop.reject_call(
             f"{call}(sock=...)", "a simulation has no real sockets; pass host and port instead of sock"
         )

@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 from typing import Any, NoReturn
 
-from .errors import EscapesSimulationError
-
 REFUSED_LOOP_CALLS = {
     "add_reader": "a simulated loop has no file descriptors; use streams or create_connection",
     "add_writer": "a simulated loop has no file descriptors; use streams or create_connection",
@@ -38,7 +36,7 @@ REFUSED_LOOP_CALLS = {
 
 def _make_unsupported_method(name: str, instead: str) -> Any:
     def raise_unsupported(self: Any, *args: Any, **kwargs: Any) -> NoReturn:
-        raise EscapesSimulationError(f"loop.{name}()", instead)
+        raise self.reject_call(f"loop.{name}()", instead)
 
     raise_unsupported.__name__ = name
     return raise_unsupported

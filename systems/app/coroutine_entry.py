@@ -8,6 +8,7 @@ process.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import importlib
 import inspect
 import os
@@ -17,6 +18,7 @@ import sysconfig
 import traceback
 from collections.abc import Callable, Coroutine, Mapping
 from contextvars import copy_context
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -25,6 +27,7 @@ from ...harness.api.client_activity import EXIT_MARK
 from ...harness.api.errors import UserError, find_user_line_in_traceback
 from ...harness.api.node import Address, NodeEnvironment
 from ...harness.app.http_input import parse_http_input
+from ...harness.app.state_directory import detach_open_files
 from ...harness.client_log import CURRENT_HOST
 from ...harness.console import capture_console, read_last_lines, remove_console_handlers
 from .events import AppExited, AppStarted
@@ -99,6 +102,7 @@ async def run_app_instance_as_coroutine(env: NodeEnvironment) -> None:
         await start_http_gateway(env, Address(env.advertised.host, port))
     there = resolve_instance_placeholders(env, port)
     while True:
+        _prepare_state_directory(loop, Path(there["state_dir"]))
         AppStarted(os.getpid()).emit(env)
         began = loop.time()
         code, why = await _run_until_exit(env.config, there)
@@ -108,6 +112,16 @@ async def run_app_instance_as_coroutine(env: NodeEnvironment) -> None:
         AppExited(code, round(lasted, 1), why, log).emit(env)
         rest_s = FIRST_REST_S if lasted > LONGEST_REST_S else min(2 * rest_s, LONGEST_REST_S)
         await asyncio.sleep(rest_s)
+
+
+def _prepare_state_directory(loop: Any, directory: Path) -> None:
+    """Let the instance write to its directory, which it finds as a real predecessor would have left it."""
+    loop.writable_directory = str(directory.parent.resolve())
+    if any(directory.glob("*")):
+        # A process that exits runs its finalizers. The objects of a killed one stay reachable.
+        _unload_app_modules()
+        loop.collect_all_garbage()
+        detach_open_files(directory)
 
 
 async def _run_until_exit(config: Mapping[str, Any], there: Mapping[str, str]) -> tuple[int, str]:
@@ -130,11 +144,20 @@ async def _run_until_exit(config: Mapping[str, Any], there: Mapping[str, str]) -
             raise
         code, why = 1, f"{type(error).__name__}: {error} ({find_user_line_in_traceback(error)})"
         traceback.print_exception(type(error), error, error.__traceback__ and error.__traceback__.tb_next)
+    finally:
+        _flush_files(task)
     # A consumer that was not stopped would otherwise keep its partitions after the exit.
     for left in _list_tasks_of_process():
         if left not in ours:
             left.cancel()
     return code, why
+
+
+def _flush_files(task: Any) -> None:
+    """Write the buffers of the files that a process has left open, as Python does at an exit."""
+    for file in list(task.process.files):
+        with contextlib.suppress(OSError, ValueError):  # The file is closed.
+            file.flush()
 
 
 def _list_tasks_of_process() -> list[asyncio.Task[Any]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -44,7 +45,7 @@ class AppSystem(AppSystemMixin, BrokerSystem):
         if registry.is_simulated(backend):
             if config.get("app.config"):
                 raise UserError(
-                    "--config: a simulation cannot write files: "
+                    "--config: a simulation does not write a configuration file: "
                     "read the addresses from the environment, or pass --on local"
                 )
             if get_external_registry_url(config):
@@ -53,7 +54,7 @@ class AppSystem(AppSystemMixin, BrokerSystem):
                     "pass --registry bundled, or --on local"
                 )
             # A module that connects at import time must not reach anything, least of all a real local Kafka.
-            with reserve_port_without_listening() as port:
+            with reserve_port_without_listening() as port, tempfile.TemporaryDirectory() as state:
                 there = build_placeholder_values(
                     config,
                     f"127.0.0.1:{port}",
@@ -61,6 +62,7 @@ class AppSystem(AppSystemMixin, BrokerSystem):
                     "",
                     f"127.0.0.1:{port}" if config.get("app.registry") else "",
                 )
+                there["state_dir"] = state  # The run's directory does not exist yet.
                 validate_entry_point(
                     str(config["app.command"]), build_app_environment_variables(config, there)
                 )
