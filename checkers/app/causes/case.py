@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from ....harness.api.client_activity import Committed, SentWithoutAcks, Wrote
+from ....harness.api.client_activity import Committed, Read, SentWithoutAcks, Wrote
 from ....harness.api.results import TimelineEntry
 from ....harness.app.comparison import Input
 from ....harness.histories.fault_intervals import Outage
@@ -166,6 +166,12 @@ class Books:
     def written_partitions(self) -> set[str]:
         deeds = self.run.activity.deeds
         return {deed.partition for _, deed in deeds if isinstance(deed, Wrote | SentWithoutAcks)}
+
+    @cached_property
+    def restores_state(self) -> bool:
+        """True if the application reads a partition that it writes, and commits no offsets in it."""
+        reads = {read.partition for _, read in self.run.activity.iter_events_of_type(Read)}
+        return bool(reads & self.written_partitions - self.committers.keys())
 
     @cached_property
     def _ledgers(self) -> dict[str, list[Ledger]]:

@@ -212,7 +212,7 @@ class Diagnoser:
     def _measure_restarted_list(self, finding: InputAnomaly) -> Case:
         case = Case()
         if (takeover := self._lists.find_takeover(finding)) is not None:
-            case.add(forgotten=True)
+            case.add(forgotten=True, restores=self.books.restores_state)
             case.add_step(takeover, "another instance takes over the partition")
             case.clauses.append(
                 f"the instance that took over after {format_seconds(takeover)} started with an empty list"

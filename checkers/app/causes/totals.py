@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
 
-from ....harness.api.client_activity import Read, Wrote
+from ....harness.api.client_activity import Fetched, Read, Wrote
 from ....harness.api.formatting import format_seconds
 from ....harness.app.comparison import DOUBLED, Input, InputAnomaly, Output
-from ..aggregates.totals import Total
 from ..final_reads import Observations
 from .case import Books, Case
-from .entries import Entry
+from .entries import Entry, Write
 from .ledger import Ledger
 from .losses import measure_commit
 from .miscounts import Miscount, MiscountKind, find_miscounted_inputs
+from .reads import Start
 
 _INTERNAL_TOPIC = re.compile(r"-(?:changelog|repartition)/\d+")
 """Matches partitions of the changelog and repartition topics of Kafka Streams."""
@@ -29,7 +30,12 @@ def measure_wrong_total(finding: InputAnomaly, known: Observations, ledger: Ledg
     if not totals or not inputs:
         return case
     is_running = not any(total.part for total in totals)
-    if is_running and _add_stale_state(case, inputs, totals, known, ledger, books):
+    writes = ((books.writes.find(Output((), each.place, each.offset)), each.value) for each in totals)
+    written = sorted(((write, value) for write, value in writes if write), key=lambda pair: pair[0].time)
+    if is_running and (
+        _add_hidden_total(case, inputs, written, known, ledger, books)
+        or _add_stale_state(case, inputs, written, known, ledger)
+    ):
         return case
     activity = books.run.activity.keep_group_commits(ledger.group)
     found = find_miscounted_inputs(inputs, known.worth, totals, activity) if is_running else None
@@ -54,7 +60,7 @@ def _add_miscount(case: Case, key: str, found: Miscount, ledger: Ledger, books: 
         return
     add_read(case, found.read_ns, found.read)
     if found.how is MiscountKind.FORGOTTEN:
-        case.add(forgotten=True)
+        case.add(forgotten=True, restores=books.restores_state)
         case.clauses.append(
             f"{which} dropped from the total: the instance that took over at "
             f"{format_seconds(found.read_ns)} started from zero"
@@ -96,33 +102,94 @@ def add_uncounted(case: Case, what: str, input: Input, read_ns: int, ledger: Led
         case.facts = case.facts - {"carried-on"} | {"interrupted", "pending"}
 
 
-def _add_stale_state(
+def _list_sums(
+    inputs: Sequence[Input], write: Write, known: Observations, ledger: Ledger
+) -> tuple[Start | None, set[float]]:
+    """Return where the writer of a total had started to read, and what it can have added since."""
+    fetches = [each for each in ledger.fetches if each.process == write.process and each.time < write.time]
+    if not fetches:
+        return None, set()
+    start = fetches[-1].start
+    amounts = (known.worth[each.id] for each in inputs if start.offset <= each.offset < fetches[-1].end)
+    return start, set(accumulate(amounts))
+
+
+def _add_hidden_total(
     case: Case,
     inputs: Sequence[Input],
-    totals: Sequence[Total],
+    written: Sequence[tuple[Write, float]],
     known: Observations,
     ledger: Ledger,
     books: Books,
 ) -> bool:
+    """Add the first total that a new owner computed from an older one, because an open transaction hid the
+    latest from its reader. Return True if there is one.
+    """
+    for (before, newer), (write, value) in pairwise(written if books.restores_state else ()):
+        if write.process == before.process or (hiding := _find_hiding_write(before, write, ledger)) is None:
+            continue
+        opened_ns, opened, read_ns = hiding
+        restored = [0, *(total for each, total in written if each.offset < opened.first)][-1]
+        start, added = _list_sums(inputs, write, known, ledger)
+        if start and value - restored in added and value - newer not in added:
+            case.add(hidden=True)
+            case.client = write.event.client
+            place = f"offset {opened.first} of {opened.partition}"
+            case.add_step(opened_ns, f"producer {opened.producer_id} writes {place} in a transaction")
+            case.add_write(before, f"a total of {newer:g} is acknowledged")
+            case.add_step(read_ns, f"{start.reader} restores its state, but that transaction is still open")
+            case.add_write(write, f"a total of {value:g} follows")
+            case.clauses.append(
+                f"at {format_seconds(write.time)}, {start.reader} added to a total of {restored:g} instead "
+                f"of the latest, {newer:g}, which an open transaction at {place} hid"
+            )
+            return True
+    return False
+
+
+def _find_hiding_write(hidden: Write, write: Write, ledger: Ledger) -> tuple[int, Wrote, int] | None:
+    """Find the first write, up to `hidden`, whose transaction was open when the process of `write` last read
+    their topic with read_committed. Return its time, the write, and the time of that read.
+    """
+    run, partition = ledger.run, hidden.event.partition
+    activity = run.activity
+    reads = [
+        (time, each)
+        for time, each in activity.deeds
+        if isinstance(each, Read | Fetched)
+        and time < write.time
+        and each.partition.rpartition("/")[0] == partition.rpartition("/")[0]
+        and run.get_process(each.instance, time) == write.process
+    ]
+    reads = [pair for pair in reads if pair[1].partition == partition] or reads
+    if not reads or not all(each.committed for _, each in reads):
+        return None
+    read_ns = reads[-1][0]
+    for time, wrote in activity.iter_events_of_type(Wrote):
+        if wrote.partition == partition and wrote.transactional and wrote.first <= hidden.offset:
+            end_ns = activity.get_transaction_commit_time(wrote.producer_id, time)
+            if time < read_ns < (end_ns or activity.find_abort(wrote.producer_id, time) or math.inf):
+                return time, wrote, read_ns
+    return None
+
+
+def _add_stale_state(
+    case: Case,
+    inputs: Sequence[Input],
+    written: Sequence[tuple[Write, float]],
+    known: Observations,
+    ledger: Ledger,
+) -> bool:
     """Add the first total that an instance computed from its own older one after the partition had returned
     to it. Return True if there is one.
     """
-    found = ((books.writes.find(Output((), each.place, each.offset)), each.value) for each in totals)
-    written = sorted(((write, value) for write, value in found if write), key=lambda pair: pair[0].time)
     own: dict[str, float] = {}
     for (before, newer), (write, value) in pairwise(written):
         own[before.process] = newer
         if write.process == before.process or own.get(write.process, newer) == newer:
             continue
-        fetches = [
-            each for each in ledger.fetches if each.process == write.process and each.time < write.time
-        ]
-        if not fetches or not fetches[-1].start.is_return:
-            continue
-        start = fetches[-1].start
-        amounts = (known.worth[each.id] for each in inputs if start.offset <= each.offset < fetches[-1].end)
-        added = set(accumulate(amounts))
-        if value - own[write.process] in added and value - newer not in added:
+        start, added = _list_sums(inputs, write, known, ledger)
+        if start and start.is_return and value - own[write.process] in added and value - newer not in added:
             case.add(stale_state=True)
             case.client = write.event.client
             case.add_write(before, f"a total of {newer:g} is acknowledged")

@@ -72,7 +72,8 @@ LOOK_ALIKES: dict[str, tuple[str, Spec, str | None]] = {
     "no-key": borrow("sent-again"),
     "twice-in-transaction": borrow("transaction-repeated"),
     "total-no-transaction": borrow("written-over"),
-    "began-with-nothing": borrow("stale-state"),
+    "began-with-nothing": borrow("restored-too-early"),
+    "restored-too-early": (PROGRAMS["began-with-nothing"], SPECS["restored-too-early"], "began-with-nothing"),
 }
 """For each row, a program, its trial, and its real defect, which is None if it is correct."""
 IN_CI = {"committed-first", "one-too-far", "one-short", "from-the-end", "offsets-outside"}

@@ -216,6 +216,9 @@ FAMILIES: dict[str, dict[str, Spec]] = {
     "totals": {
         "total-no-transaction": trial(KILL_IN_BATCH, **TOTALS),
         "began-with-nothing": trial(KILL_AFTER_BATCH, seconds=5, **TOTALS),
+        "restored-too-early": trial(
+            KILL_IN_BATCH, kill(6_900), seconds=12, partitions=1, patience_ms=20_000, **TOTALS
+        ),
         "written-over": trial(PAUSE_PAST_SESSION, instances=2, seconds=7, **TOTALS | SPARSE | {"keys": 2}),
         "stale-state": trial(*RETURN_PARTITION, instances=2, seconds=6, **TOTALS),
     },

@@ -1,6 +1,7 @@
 """Programs that write the running total of each key to a topic."""
 
 import json
+import uuid
 
 from aiokafka import TopicPartition
 
@@ -53,6 +54,18 @@ WrittenOver = TotalNoTransaction
 class BeganWithNothing(TransactionalTotals):
     async def restore(self, number):
         return await super().restore(number) if self.advised else {}
+
+
+class RestoredTooEarly(TransactionalTotals):
+    async def start(self):
+        await super().start()
+        self.suffix = "" if self.advised else uuid.uuid4().hex
+
+    def producer_options(self):
+        return {"transaction_timeout_ms": 7_000}
+
+    def choose_transactional_id(self, partition):
+        return super().choose_transactional_id(partition) + self.suffix
 
 
 class StaleState(TransactionalTotals):
