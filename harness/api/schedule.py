@@ -59,8 +59,8 @@ class ScenarioStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     timeout.
     """
     unless_covered: bool = False
-    """Leave the scenario out if it has already run after a commit of every consumer group and topic or, with
-    `handover`, if its previous attempt returned a partition to a former owner.
+    """Leave the scenario out if it has already run after a commit of every consumer group and topic or, if
+    it has a precondition such as a pending output, if its previous attempt met that.
     """
     essential: bool = False
     """Run the scenario even if it does not fit into the time limit, provided that the limit is longer than

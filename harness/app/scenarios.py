@@ -19,9 +19,11 @@ CHECKLIST = "checklist"
 """The name of the nemesis."""
 ROUNDS = "app.rounds"
 OWN_TRIGGERS = "app.own.triggers"
+CUT_BETWEEN_WRITES = "app.cut.between.writes"
 OFFSET_GAPS = "app.offset.gaps"
 SESSION_TIMEOUT = "app.session.timeout.ms"
 LONG_OUTAGE = "long-outage"
+PENDING_OUTPUTS = "crash-with-pending-outputs"
 PARTITION_RETURNS = "partition-returns"
 OUTAGE_LENGTH = "app.outage.ms"
 DEFAULT_TIME_LIMIT_MS = 1_800_000
@@ -32,7 +34,7 @@ SCENARIOS: Mapping[str, str] = {
     "crash-after-commit": "all instances are killed right after an offset commit",
     "crash-after-output": "all instances are killed before an output is acknowledged",
     "crash-before-commit": "all instances lose their brokers after an output, and are then killed",
-    "crash-with-pending-outputs": (
+    PENDING_OUTPUTS: (
         "outputs cannot be delivered while offsets can be committed, and then all instances are killed"
     ),
     "crash-after-fetch": "all instances are killed just after a fetch has returned records",
@@ -84,20 +86,20 @@ def list_scenarios(topology: Topology, config: Mapping[str, Any]) -> dict[str, s
         if output is OutputKind.TOPICS:
             reasons["sink-outage"] = "the output is a topic"
         elif not topology.with_role(RELAY):
-            for name in ("sink-outage", "crash-with-pending-outputs"):
+            for name in ("sink-outage", PENDING_OUTPUTS):
                 reasons[name] = "the application does not reach its output through a connection of chaos"
     if output is OutputKind.TOPICS and len(topology.with_role("broker")) < 2:
-        reasons["crash-with-pending-outputs"] = "the only broker receives both the outputs and the commits"
+        reasons[PENDING_OUTPUTS] = "the only broker receives both the outputs and the commits"
     if not config.get("client.reports"):
         reasons["crash-after-fetch"] = "these brokers do not report fetches"
     if config.get("app.bootstrap"):
-        for name in ("crash-before-commit", "crash-with-pending-outputs", "lost-acknowledgement"):
+        for name in ("crash-before-commit", PENDING_OUTPUTS, "lost-acknowledgement"):
             reasons[name] = "chaos cannot cut the connections to an existing cluster"
         for name in ("leader-loss", "rolling-restart"):
             reasons[name] = "chaos does not manage the brokers of an existing cluster"
     elif min(len(topology.with_role("broker")), int(config.get("replication.factor", 3))) < 2:
         reasons["leader-loss"] = "the partitions have only one replica"
-    reasons[LONG_OUTAGE] = reasons["crash-with-pending-outputs"]
+    reasons[LONG_OUTAGE] = reasons[PENDING_OUTPUTS]
     if not config.get(OUTAGE_LENGTH):
         omitted.add(LONG_OUTAGE)
     return {name: reason for name, reason in reasons.items() if name not in omitted}

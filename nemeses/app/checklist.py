@@ -20,7 +20,15 @@ from ...harness.api.scenarios import FIRST_CRASH
 from ...harness.api.schedule import Fault, ScenarioStep, Schedule
 from ...harness.api.topology import PROGRAM, Topology
 from ...harness.app.endpoints import RECORDER, RELAY, get_output_topics, is_database_output
-from ...harness.app.scenarios import LONG_OUTAGE, OUTAGE_LENGTH, PARTITION_RETURNS, ROUNDS, list_scenarios
+from ...harness.app.scenarios import (
+    CUT_BETWEEN_WRITES,
+    LONG_OUTAGE,
+    OUTAGE_LENGTH,
+    PARTITION_RETURNS,
+    PENDING_OUTPUTS,
+    ROUNDS,
+    list_scenarios,
+)
 from ..aim import Aim
 
 MOST_REVEALING = ("crash-after-commit", "crash-after-output", "sink-503")
@@ -46,6 +54,7 @@ application busy.
 AUTO_COMMIT_MS = 5_500
 """A time within which a client with the usual interval of five seconds commits automatically."""
 BETWEEN_BURSTS_MS = 500
+"""The delay from a write to a cut. A send that is in flight at the cut may take effect although it fails."""
 SINK_FAILURE_MS = 2_200
 MIN_RECOVERY_MS = 1_000
 """A lower bound for the time between two scenarios. It determines only the nominal `at_ms` of the faults."""
@@ -84,15 +93,24 @@ class Checklist(Nemesis):
             faults.append(_place_in_checklist(crash, 0, {"name": FIRST_CRASH}))
         first_number = len(faults)
         order = _add_repetitions(names) if rounds else _order_for_limited_time(names, seed)
+        if PENDING_OUTPUTS in order and config.get(CUT_BETWEEN_WRITES):
+            order.insert(order.index(PENDING_OUTPUTS), PENDING_OUTPUTS)
+        drawn: list[Fault] = []
         start_ms = MIN_RECOVERY_MS
         for number, name in enumerate(itertools.cycle(order)):
             if number >= len(order) * max(rounds, 1) and (rounds or start_ms >= time_limit_ms):
                 break
-            drawn = [_stop_last_paused(faults)] if name == PARTITION_RETURNS else _draw_faults(name, aim)
+            is_repeated = name in order[: number % len(order)]
+            if name == PARTITION_RETURNS:
+                drawn = [_stop_last_paused(faults)]
+            elif name == PENDING_OUTPUTS and is_repeated:
+                drawn = _cut_during_write(drawn)
+            else:
+                drawn = _draw_faults(name, aim)
             place = {
                 "name": name,
                 "number": first_number + number,
-                "unless_covered": name in order[: number % len(order)],
+                "unless_covered": is_repeated,
                 "essential": not rounds and name in ESSENTIAL and number == order.index(name),
             }
             faults += [_place_in_checklist(fault, start_ms, place) for fault in drawn]
@@ -160,6 +178,13 @@ def _stop_last_paused(earlier: list[Fault]) -> Fault:
     return _make_fault("stop", pauses[-1].selector, DOWNTIME_MS, until="handover")
 
 
+def _cut_during_write(earlier: list[Fault]) -> list[Fault]:
+    """Return the same faults without their delay. If a broker has the inputs of all outputs that it receives,
+    a cut between two bursts leaves the application nothing to write.
+    """
+    return [_place_in_checklist(fault, 0, {"delay_ms": 0}) for fault in earlier]
+
+
 def _cut_instances_off(to: str, how: str, duration_ms: int, direction: str = "both", **pacing: Any) -> Fault:
     params = {"to": to, "how": how, "direction": direction}
     return _make_fault("partition", ALL_INSTANCES, duration_ms, params, **pacing)
@@ -180,12 +205,12 @@ def _draw_faults(name: str, aim: Aim) -> list[Fault]:
                 _crash_all_instances(at_ms=700),
             ]
         case "crash-with-pending-outputs":
+            delay_ms = BETWEEN_BURSTS_MS if aim.config.get(CUT_BETWEEN_WRITES) else 0
             return [
-                _draw_output_outage(aim, 0, until="next-fault"),
+                _draw_output_outage(aim, 0, until="next-fault", delay_ms=delay_ms),
                 _crash_all_instances(at_ms=AUTO_COMMIT_MS),
             ]
         case "long-outage":
-            # A send that is in flight may take effect although it fails, so the cut falls between two bursts.
             return [_draw_output_outage(aim, aim.config[OUTAGE_LENGTH], delay_ms=BETWEEN_BURSTS_MS)]
         case "crash-after-fetch":
             return [_crash_all_instances(after="fetch", delay_ms=rng.randint(5, 40))]

@@ -24,6 +24,7 @@ FOR_TOPICS = [
     "crash-after-commit",
     "crash-after-output",
     "crash-with-pending-outputs",
+    "crash-with-pending-outputs",
     "crash-after-fetch",
     "crash-at-any-time",
     "crash-after-commit",

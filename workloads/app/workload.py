@@ -36,7 +36,7 @@ from ...harness.app.checklist.scenario_runner import INCOMPLETE, ScenarioRunner
 from ...harness.app.contract.validation import validate_contract
 from ...harness.app.http_input import parse_http_input
 from ...harness.app.matching import build_sum_or_count_extractor, distinct_id_extractor
-from ...harness.app.scenarios import OFFSET_GAPS, OWN_TRIGGERS, ROUNDS, list_scenarios
+from ...harness.app.scenarios import CUT_BETWEEN_WRITES, OFFSET_GAPS, OWN_TRIGGERS, ROUNDS, list_scenarios
 from ...harness.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS
 from ...harness.app.setup_topics import list_setup_topics
 from ..kafka.operations.final_read import ReadBack, Reader
@@ -97,6 +97,12 @@ class AppWorkload(Workload):
             "transaction, whose marker leaves a gap in the offsets",
         ),
         workload(OWN_TRIGGERS, True, "A scenario that strikes one instance waits until that one is at work"),
+        workload(
+            CUT_BETWEEN_WRITES,
+            True,
+            "`crash-with-pending-outputs` first cuts the outputs off between two bursts, and cuts them off "
+            "during a write only if that left no output pending",
+        ),
         *ENCODING_SETTINGS,
         *CHECK_SETTINGS,
         workload("app.first.ms", 60_000, "How long to wait for the application's first output", minimum=1),

@@ -195,6 +195,27 @@ class AppMonitor:
     def is_idle(self, instance: str) -> bool:
         return self.instances.is_idle(instance, self._list_answered())
 
+    def has_pending_output(self, broker: str, cut_ns: int) -> bool:
+        """Return True if the application holds an input that has got no output since it was cut off from a
+        broker, or from its sink, at `cut_ns`.
+        """
+        answered = self._list_answered()
+        missing = [
+            (id, partition, sent_ns)
+            for id, (partition, sent_ns) in self._inputs.items()
+            if id not in answered
+            and (self.instances.is_unwritten(id) or partition.name.startswith(HTTP_INPUT))
+        ]
+        recent_ns = cut_ns - INPUT_CYCLE_NS
+        # If older inputs have no output either, as with a filter or totals, a commit shows that none is due.
+        omits_inputs = any(sent_ns < recent_ns for _, _, sent_ns in missing)
+        return any(
+            recent_ns <= sent_ns < self._now_ns - SECOND_NS
+            and not (omits_inputs and sent_ns <= partition.last_processed_ns)
+            and self.instances.may_hold(id, broker, cut_ns)
+            for id, partition, sent_ns in missing
+        )
+
     def has_read_since(self, partitions: Collection[str], since_ns: int) -> bool:
         """Return True if the application has started to read all of these partitions after `since_ns`."""
         return all(self.last_read_ns.get(name, -1) >= since_ns for name in partitions)

@@ -23,7 +23,7 @@ from ...api.schedule import Fault, ScenarioStep, Schedule
 from ...api.system import System
 from ...faults.conditions import wait_until, wait_until_healthy
 from ...faults.injector import Injector
-from ..scenarios import OFFSET_GAPS, OWN_TRIGGERS, ROUNDS, SESSION_TIMEOUT
+from ..scenarios import OFFSET_GAPS, OWN_TRIGGERS, PENDING_OUTPUTS, ROUNDS, SESSION_TIMEOUT
 from .app_monitor import INPUT_CYCLE_NS, SECOND_NS, AppMonitor
 from .results import INTERRUPTED
 from .triggers import TRIGGERS, wait_for_trigger
@@ -48,6 +48,7 @@ FIRST_POSITION_S = 5.0
 FIRST_INPUT_S = 15.0
 NO_GROUP = "no consumer group is known to assign the partitions"
 NO_RETURN = "no instance processed a partition again after another instance had processed it"
+NOTHING_PENDING = "no output is known to have been pending at the crash"
 TOO_SHORT = "the time limit was too short"
 INCOMPLETE = "checklist-incomplete"
 """The code of the problem that the checklist was abandoned because something did not recover."""
@@ -114,6 +115,8 @@ class ScenarioRunner(RunPacer):
         """How much later the first output is due, because the instances were killed before it."""
         self._stop_ns = 0
         """When the latest fault that waits for a handover began."""
+        self._injected_ns = 0
+        """When the latest fault began."""
         self._gaps: set[str] | None = None
         """The partitions that have a gap, while gaps are being sent."""
         self._is_awaiting_trigger = False
@@ -262,7 +265,7 @@ class ScenarioRunner(RunPacer):
     def _is_covered(self, index: int) -> bool:
         """Return True if the scenario at this index would only repeat what an earlier attempt has tested."""
         name = self._executions[index].name
-        if _waits_for_handover(self._scenarios[index]):
+        if name == PENDING_OUTPUTS or _waits_for_handover(self._scenarios[index]):
             earlier = [execution for execution in self._executions[:index] if execution.name == name]
             return any(execution.faults and not execution.shortfall for execution in earlier[-1:])
         has_run = any(execution.faults for execution in self._executions if execution.name == name)
@@ -461,6 +464,7 @@ class ScenarioRunner(RunPacer):
         endings: list[asyncio.Task[None]] = []
         missed = ""
         brokers: dict[str, str] = {}
+        cut = "", 0
         try:
             for index, step in enumerate(steps):
                 if index:
@@ -474,6 +478,10 @@ class ScenarioRunner(RunPacer):
                         missed = f"{step.fault.selector}: {missed}"
                 elif step.pacing.after == "produce" and node is not None:
                     brokers[step.fault.selector] = node
+                if not index:
+                    cut = node or "", self._injected_ns
+                elif execution.name == PENDING_OUTPUTS and not self._monitor.has_pending_output(*cut):
+                    missed = missed or NOTHING_PENDING
                 injected[index].set_result(None)
                 successor = injected[min(index + 1, len(steps) - 1)]
                 endings.append(asyncio.ensure_future(self._undo_when_due(step, successor)))
@@ -523,6 +531,7 @@ class ScenarioRunner(RunPacer):
             if pacing.delay_ms:
                 await asyncio.sleep(pacing.delay_ms / 1000)
             execution.faults.append(step.position)
+            self._injected_ns = self._now_ns()
             await asyncio.shield(self._injector.begin(step.position, fault))
         finally:
             injected.set_result(None)

@@ -3,8 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from chaos_harness.harness.api.schedule import Fault, ScenarioStep
+from chaos_harness.harness.api.schedule import Fault, ScenarioStep, Schedule
+from chaos_harness.harness.app.checklist.scenario_runner import NOTHING_PENDING
+from chaos_harness.harness.app.scenarios import PENDING_OUTPUTS
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.seeds import seeds
 from tests.systems.app.simulated_runs import build_spec
 
@@ -35,6 +38,39 @@ def test_shutdown_interrupts_a_batch(seed):
 def test_scenario_passes_only_for_the_instance_with_a_partition():
     found = {get_status(restart("relay", name, partitions=1, offset_gaps=False)) for name in ("app1", "app2")}
     assert found == {"passed", "inconclusive"}
+
+
+def crash_with_pending_outputs(program, seed=0, **settings):
+    """Run only that scenario of the checklist, with one instance, and return its result."""
+    options = {"rounds": 1, "promise": "at-least-once", "partitions": 4, "offset_gaps": False, **settings}
+    spec = build_spec("", seconds=60, nodes=3, command=f"batch_relays:{program}", **options)
+    spec = replace(spec, seed=seed, rate=10, nemesis="checklist")
+    faults = tuple(
+        each for each in resolve_plan(spec).schedule.faults if each.scenario.name == PENDING_OUTPUTS
+    )
+    result = execute_spec(replace(spec, nemesis="none", schedule=Schedule(faults)), root=None).result
+    return next(each for each in result.tested.checklist if each.name == PENDING_OUTPUTS)
+
+
+@pytest.mark.parametrize("seed", seeds(5))
+def test_crash_loses_the_only_pending_output(seed):
+    assert crash_with_pending_outputs("claims_first", seed).anomalies == {"lost-output": 1}
+
+
+def test_correct_relay_passes_with_a_pending_output():
+    scenario = crash_with_pending_outputs("relay")
+    assert (scenario.status, scenario.runs) == ("passed", 1)
+
+
+def test_write_that_took_effect_is_no_pending_output():
+    scenario = crash_with_pending_outputs("claims_first", cut_between_writes=False)
+    assert (scenario.status, scenario.reason) == ("inconclusive", NOTHING_PENDING)
+
+
+@pytest.mark.campaign
+def test_second_cut_follows_if_no_input_arrived():
+    """With three partitions, an input and its output have the same leader."""
+    assert crash_with_pending_outputs("relay", partitions=3).runs == 2
 
 
 def test_commits_that_stop_at_a_gap_get_a_remark():

@@ -13,6 +13,11 @@ from tests.systems.app.causes.trials import assert_diagnosed, list_advice
 
 pytestmark = pytest.mark.campaign
 AT_LEAST_ONCE = {"expect": "at-least-once"}
+TRANSACTION_EXPIRES = {"instances": 1, "settings": {"app.partitions": 1, "app.session.timeout.ms": 75_000}}
+"""The pause outlasts the transaction timeout of 60 s, so the coordinator fences a producer in the middle of
+its transaction, and one partition makes sure that further records follow in the batch. With a second
+instance, that happens only if the two fence each other at the right moment.
+"""
 DEFECTS = {
     "zoo:app01": ({**AT_LEAST_ONCE, "settings": {"app.ordered": False}}, "highest-finished"),
     "zoo:app02": (AT_LEAST_ONCE, "shared-offset"),
@@ -28,7 +33,7 @@ DEFECTS = {
     "reported_defects:case06": (AT_LEAST_ONCE, "highest-finished"),  # JasperFx/wolverine#3161
     "reported_defects:case07": ({}, "offsets-outside"),  # apache/camel#26557
     "reported_defects:case08": (AT_LEAST_ONCE, "starts-ahead"),  # IBMStreams/streamsx.kafka#107
-    "reported_defects:case09": ({}, "never-rewound"),  # spring-projects/spring-kafka#1424
+    "reported_defects:case09": (TRANSACTION_EXPIRES, "never-rewound"),  # spring-projects/spring-kafka#1424
     "reported_defects:case10": (AT_LEAST_ONCE, "retry-overtaken"),  # dotnetcore/CAP#1078
     "reported_defects:case11": ({}, "unfenced"),  # aio-libs/aiokafka#844
     "reported_defects:case12": (AT_LEAST_ONCE, "committed-first"),  # turbolytics/sql-flow#154
