@@ -109,7 +109,8 @@ def on_client(call: Callable[[], Any], host: str = "p0", seed: int = 0) -> Any:
 
 def _table(heading: str) -> dict[str, str]:
     section = DOCS.read_text().split(f"## {heading}\n")[1].split("\n## ")[0]
-    return dict(re.findall(r"^\| `(.+?)` \| (.+?) \|$", section, re.M))
+    rows = re.findall(r"^\| `(.+?)` \| (.+?) \|$", section, re.M)
+    return {call: text for calls, text in rows for call in calls.split("`, `")}
 
 
 def test_the_docs_hold_the_same_tables_as_the_code() -> None:
