@@ -7,13 +7,8 @@ from typing import TYPE_CHECKING
 
 from ..harness.api.formatting import format_count, shorten_path
 from ..harness.api.results import Verdict
+from ..harness.campaign.decision import Decision, is_failure
 from ..harness.campaign.exit_codes import INVALID, VALID
-from ..harness.campaign.expected_results import (
-    compute_exit_code,
-    describe_expectation,
-    is_failure,
-    resolve_expectation,
-)
 from .advice import format_entries
 from .hazards import format_hazards
 from .junit import STATUSES, Case, Status
@@ -29,16 +24,12 @@ def make_verdict_case(group: str, exit_code: int, sentence: str, seconds: float 
     return Case("verdict", group, status, sentence, seconds=seconds)
 
 
-def list_seed_cases(group: str, summary: Summary, expect: Sequence[str], omitted: str = "") -> Iterator[Case]:
+def list_seed_cases(group: str, summary: Summary, decision: Decision, omitted: str = "") -> Iterator[Case]:
     """Yield a case for the verdict and for each seed. `omitted` describes the seeds that were not run."""
-    sentence = describe_expectation(summary, expect) or summary.reason or summary.verdict.value
-    verdict = make_verdict_case(
-        group, compute_exit_code(summary, expect, has_ended_early=bool(omitted)), sentence
-    )
-    yield verdict._replace(output="\n".join(format_hazards(summary.not_shown or ())))
-    expected = resolve_expectation(expect, summary.runs)
+    output = "\n".join(format_hazards(summary.not_shown or ()))
+    yield Case("verdict", group, STATUSES[decision.verdict], decision.reason, output=output)
     for run in summary.runs:
-        is_expected = run.verdict is Verdict.INVALID and not is_failure(run, expected)
+        is_expected = run.verdict is Verdict.INVALID and not is_failure(run, decision.expected)
         lines = [f"{found.name}: {found.summary}" for found in run.anomalies]
         advice = format_entries(run.advice or ())
         lines += advice
@@ -60,10 +51,10 @@ def list_seed_cases(group: str, summary: Summary, expect: Sequence[str], omitted
 def list_cell_cases(group: str, cells: Sequence[Cell]) -> Iterator[Case]:
     for cell in cells:
         name = f"{cell.row} under {cell.nemesis}"
-        if cell.disagreements:
+        if cell.verdict is Verdict.INVALID:
             runs = [f"{e.anomaly}: chaos replay {shorten_path(e.dir)}" for e in cell.examples if e.dir]
             yield Case(name, group, "failed", "; ".join(cell.disagreements), details="\n".join(runs))
-        elif cell.is_conclusive:
+        elif cell.verdict is Verdict.VALID:
             yield Case(name, group, output="\n".join(format_hazards(cell.not_shown or ())))
         else:
             reason = cell.missed or cell.unrecovered or next(iter(cell.unknown), "not run")

@@ -13,6 +13,8 @@ import msgspec
 from .settings import Value
 
 END_TO_END = "end-to-end"
+NO_READS = "the main phase has no read operation"
+"""The value in `Impact.unmeasured` for a run without reads. Stored runs have it, so it must not change."""
 MAX_MEASURES = 3
 """The number of measures that a workload may add."""
 MAX_CPU_WAIT_SHARE = 0.5
@@ -198,6 +200,11 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     def is_machine_busy(self) -> bool:
         """True if the machine was too busy to trust the times."""
         return (self.cpu_wait_share or 0.0) > MAX_CPU_WAIT_SHARE
+
+    @property
+    def has_reads(self) -> bool:
+        """False if neither the workload nor a probe reads, so that no read can have an outage."""
+        return self.unmeasured.get("reads") != NO_READS
 
     @property
     def longest_outage_s(self) -> float | None:

@@ -8,16 +8,13 @@ add more.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from ..api import registry
-from ..api.formatting import format_count
-from ..api.results import Verdict
 from ..run.planning.nemesis_names import normalize_nemesis_names
-from .tally import Summary, Tally
 
 MIN_RUNS_FOR_COVERAGE = 20
 """The number of runs from which a nemesis must reach its declared situations. Smaller campaigns have no
@@ -41,18 +38,22 @@ def required_situations(system: Any, nemesis: str, runs: int, asked: Iterable[st
     return tuple(dict.fromkeys((*asked, *own)))
 
 
-def downgrade_if_unreached(
-    summary: Summary, system: Any, wanted: Iterable[str], workload: str = "", nemesis: str = ""
-) -> Summary:
-    """Return the summary of a set of runs, with the verdict `valid` changed to `unknown` if no run reached
-    one of the required system conditions in `wanted`.
-    """
-    missing = Tally.from_runs(summary.runs).unreached_requirements(wanted)
-    if summary.verdict is not Verdict.VALID or not missing:
-        return summary
-    unreached = describe_unreached_system_states(system, missing, workload, nemesis)
-    reason = f"{format_count(len(summary.runs), 'run')} {unreached}"
-    return msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=reason)
+class Coverage(msgspec.Struct, frozen=True):
+    """The situations that a series must reach, each with a description of how to reach it."""
+
+    asked: Mapping[str, str] = {}
+    declared: Mapping[str, str] = {}
+    """Those that the nemesis is meant to cause."""
+
+    def list_required(self, runs: int) -> dict[str, str]:
+        return {**self.asked, **(self.declared if runs >= MIN_RUNS_FOR_COVERAGE else {})}
+
+
+def find_coverage(system: Any, workload: str, nemesis: str, asked: Sequence[str] = ()) -> Coverage:
+    """Return the situations that a test must reach. Raise `UserError` for an unknown name in `asked`."""
+    names = required_situations(system, nemesis, MIN_RUNS_FOR_COVERAGE, asked)
+    described = {name: describe_how_to_reach(name, system, workload, nemesis) for name in names}
+    return Coverage({name: described[name] for name in asked}, described)
 
 
 def describe_unreached_system_states(

@@ -20,6 +20,7 @@ import msgspec
 from ..api.errors import StartError, UserError
 from ..api.spec import Spec
 from ..run.stored import store
+from .controls import with_controls
 from .executors import Executor
 from .journal import Journal, hash_run_spec_and_chaos_version
 from .process_pool import After, ProcessPool
@@ -27,6 +28,7 @@ from .runs import RunLine
 
 T = TypeVar("T")
 NOT_STARTED = "a cluster did not start"
+BUDGET_SPENT = "the budget is spent"
 
 
 class Budget:
@@ -93,6 +95,7 @@ class Engine:
     that is already recorded or in progress is not run again. `reaching` keeps each run's `reached` field,
     which is much larger than the rest of the result. With `fail_fast`, no run starts after `record_failure`.
     `is_search` queues runs from the start, so that a time limit does not change which runs a search chooses.
+    `checks_blame` makes the control runs that a decision with expected anomalies needs.
 
     If `start_errors` is given, a run whose cluster does not start is added to it and left out, unless the
     first runs all fail that way. The caller must report these errors.
@@ -109,6 +112,7 @@ class Engine:
         reaching: bool = False,
         fail_fast: bool = False,
         is_search: bool = False,
+        checks_blame: bool = False,
         start_errors: list[StartError] | None = None,
     ) -> None:
         self._where = where or ProcessPool()
@@ -123,6 +127,7 @@ class Engine:
         self.has_failed_fast = False
         self._has_left_runs = False
         self._is_search = is_search
+        self._checks_blame = checks_blame
         self.start_errors = start_errors
         self._has_results = False
 
@@ -144,12 +149,20 @@ class Engine:
             return "interrupted"
         if self.has_failed_fast:
             return "stopped at the first failure"
-        return "the budget is spent" if self.budget.is_exhausted or self._has_left_runs else ""
+        return BUDGET_SPENT if self.budget.is_exhausted or self._has_left_runs else ""
 
     @property
     def omission_reason(self) -> str:
         """Why some runs were not made, or an empty string."""
         return self.stop_reason or (NOT_STARTED if self.start_errors else "")
+
+    def describe_omission(self, runs: int, seeds: int) -> str:
+        return f"{runs} of {seeds} seeds: {self.omission_reason or BUDGET_SPENT}"
+
+    def list_doubts(self, runs: int, seeds: int) -> list[str]:
+        """Return why a test with `runs` of its `seeds` cannot pass. Only a budget may leave out seeds."""
+        is_aborted = self.interrupted or self.has_failed_fast or self.start_errors
+        return [self.describe_omission(runs, seeds)] if is_aborted and runs < seeds else []
 
     @property
     def can_resume(self) -> bool:
@@ -178,6 +191,7 @@ class Engine:
         journal = None if anew else self.journal
         waiting: dict[str, tuple[Spec, list[T]]] = {}
         numbers = count()
+        after = with_controls(after or self._after) if self._checks_blame else after or self._after
 
         def iter_pending_specs() -> Iterator[tuple[str, Spec] | None]:
             left = iter(asked)
@@ -222,9 +236,7 @@ class Engine:
         if self.start_errors is not None and isinstance(self._where, ProcessPool):
             stack.enter_context(self._where.catch_start_errors(skip_run))
         try:
-            for done, run in self._where.run(
-                iter_pending_specs(), self._root, after or self._after, cut_short is not None
-            ):
+            for done, run in self._where.run(iter_pending_specs(), self._root, after, cut_short is not None):
                 spec, names = waiting.pop(done)
                 if run.interrupted:
                     (cut_short or delete_run_directory)(run)
@@ -265,5 +277,5 @@ def run_spec_with_each_seed(
     """
     asked = ((seed, msgspec.structs.replace(spec, seed=seed)) for seed in seeds)
     with contextlib.suppress(KeyboardInterrupt):
-        for _, run in ProcessPool(cores).run(asked, root, after):
+        for _, run in ProcessPool(cores).run(asked, root, with_controls(after)):
             yield run

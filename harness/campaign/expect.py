@@ -13,6 +13,8 @@ unsafe. A list (in chaos.toml, or from repeating `--expect`) is equivalent to it
 
 from __future__ import annotations
 
+import json
+import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import msgspec
@@ -27,8 +29,8 @@ from .runs import Finding
 NOTHING = "-"
 
 
-class Decision(msgspec.Struct, frozen=True):
-    """Whether a series of runs met its expectation, and why not."""
+class Comparison(msgspec.Struct, frozen=True):
+    """The differences between the anomalies of a series and its expectation."""
 
     verdict: Verdict
     unexpected: list[str]
@@ -111,20 +113,25 @@ class Expectation(msgspec.Struct, frozen=True):
 
     def widen(self, findings: Sequence[Finding]) -> list[str]:
         """Return the items of the nearest expectation that the findings meet."""
+        items = self.relax(findings)
+        others = parse_expected_anomalies(items).with_causes(findings).list_unexpected(findings)
+        return [*items, *(f"may {name}" for name in others)]
+
+    def relax(self, findings: Sequence[Finding]) -> list[str]:
+        """Return the items of the expectation, with `may` for the anomalies that the findings lack."""
         found = {each.name for each in findings}
         must = tuple(group for group in self.must if found.intersection(group))
         may = (*self.may, *(name for group in self.must if group not in must for name in group))
-        may += tuple(Expectation(must, may).with_causes(findings).list_unexpected(findings))
         return [*map("/".join, must), *(f"may {name}" for name in may)]
 
-    def decide(
+    def compare(
         self,
         found: Collection[str],
         *,
         unproven: Collection[str] = (),
         corollaries: Mapping[str, Sequence[str]] | None = None,
         has_ended_early: bool = False,
-    ) -> Decision:
+    ) -> Comparison:
         """Compare the anomalies that a test, a gate or a cell of a sweep found with this expectation.
 
         The `unproven` anomalies may or may not have occurred, so the verdict is `unknown` if it depends on
@@ -139,11 +146,11 @@ class Expectation(msgspec.Struct, frozen=True):
         if not unexpected and not self.find_missing_anomalies(doubtful.union(found)):
             deciding = sorted(doubtful) if missing else self.find_unexpected_anomalies(doubtful - implied)
             if deciding:
-                return Decision(Verdict.UNKNOWN, unexpected, missing, deciding)
+                return Comparison(Verdict.UNKNOWN, unexpected, missing, deciding)
         verdict = decide_series(
             has_unexpected=bool(unexpected), lacks_expected=bool(missing), has_ended_early=has_ended_early
         )
-        return Decision(verdict, unexpected, missing, [])
+        return Comparison(verdict, unexpected, missing, [])
 
 
 def decide_series(*, has_unexpected: bool, lacks_expected: bool, has_ended_early: bool) -> Verdict:
@@ -194,5 +201,14 @@ def describe_mismatch(
     has_ended_early: bool = False,
 ) -> list[str]:
     """Return one sentence per difference between the expected and found anomalies that fails the series."""
-    decision = expectation.decide(set(found), corollaries=corollaries, has_ended_early=has_ended_early)
-    return decision.describe_failure(runs)
+    comparison = expectation.compare(set(found), corollaries=corollaries, has_ended_early=has_ended_early)
+    return comparison.describe_failure(runs)
+
+
+def format_as_option(items: Sequence[str]) -> str:
+    return f"--expect {shlex.quote('; '.join(items))}"
+
+
+def format_as_key(items: Sequence[str]) -> str:
+    """Format an expectation for chaos.toml or for Python."""
+    return f"expect = {json.dumps(items)}"

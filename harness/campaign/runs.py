@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from ..api.anomalies import severity_sort_key
+from ..api.anomalies import Severity, get_anomaly_definition, severity_sort_key
 from ..api.failures import SIGNATURE, identify_anomaly
 from ..api.hazards import UnshownHazard, merge_unshown
 from ..api.history.history import History
@@ -17,6 +17,7 @@ from ..api.results import Anomaly, Blame, Result, Verdict
 from ..explain.flaws import list_flaws
 from ..run.checking.advice import AdviceEntry, collect_advice, merge_advice
 from ..run.checking.tested import Tested
+from ..run.checking.verdict import RunResult
 from ..run.stored.outcome import Outcome
 
 
@@ -99,13 +100,15 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     episode in which it occurred.
     """
     unrecovered: bool = False
-    """True if the verdict is `unknown` because a node exited or the cluster did not recover."""
+    """True if a node exited or the cluster did not recover, which may hide a loss."""
     waived: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names or signatures of the anomalies that `--accept flaw:NAME` has waived."""
     advice: tuple[AdviceEntry, ...] | msgspec.UnsetType = msgspec.UNSET
     """The distinct advice for the violations, and then the remarks."""
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because an overloaded machine can explain them."""
+    unconfirmed: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The names of the anomalies whose control run with the safe setting was inconclusive."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that the run did not show."""
     impact: Impact | msgspec.UnsetType = msgspec.UNSET
@@ -114,9 +117,20 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """What held in a valid run, in the words of its first checker."""
 
 
+def sketch_run(verdict: Verdict, reason: str | None = None, **fields: Any) -> RunLine:
+    """Return a summary with only what a decision needs, for a series that stores its runs in another form."""
+    fields = {"seed": 0, "anomalies": (), "ops": {}, "situations": {}, "dir": None, **fields}
+    return RunLine(verdict=verdict, reason=reason, sim_seconds=0, wall_seconds=0, **fields)
+
+
+def list_findings(runs: Iterable[RunLine]) -> list[Finding]:
+    return [finding for run in runs for finding in run.anomalies]
+
+
 def describe_unrecovered_run(name: object, reason: str | None) -> str:
     """Return the sentence that keeps a series of runs from being `valid`. `name` is a directory or a seed."""
-    return f"the system did not recover in run {name}, and the cause is not established: {reason}"
+    sentence = f"the system did not recover in run {name}, and the cause is not established"
+    return f"{sentence}: {reason}" if reason else sentence
 
 
 def summarize_run(outcome: Outcome) -> RunLine:
@@ -142,14 +156,26 @@ def summarize_run(outcome: Outcome) -> RunLine:
         episodes=outcome.spec.episodes,
         drawn=result.drawn,
         reached=dict(outcome.reached),
-        unrecovered=result.verdict is Verdict.UNKNOWN and result.is_unrecovered,
+        unrecovered=_may_hide_loss(result),
         waived=tuple(dict.fromkeys(map(identify_anomaly, waived))) or msgspec.UNSET,
         advice=tuple(list_advice(result.results)) or msgspec.UNSET,
         unproven=result.unproven,
+        unconfirmed=result.unconfirmed,
         not_shown=result.not_shown,
         impact=result.impact,
         held=result.main_claim or msgspec.UNSET,
     )
+
+
+def _may_hide_loss(result: RunResult) -> bool:
+    """Return True if the system did not recover, and the run has neither a loss nor a hang to explain that.
+
+    An expected duplicate, for example, must not let such a run pass.
+    """
+    if result.verdict is Verdict.VALID or not result.is_unrecovered:
+        return False
+    severities = {get_anomaly_definition(each.name).severity for each in result.anomalies}
+    return severities.isdisjoint({Severity.LOST, Severity.STUCK})
 
 
 def list_advice(results: Sequence[Result]) -> list[AdviceEntry]:

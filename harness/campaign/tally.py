@@ -14,6 +14,11 @@ from ..api.results import Verdict
 from .runs import RunLine, list_unshown_hazards
 
 
+def merge_verdicts(verdicts: Iterable[Verdict]) -> Verdict:
+    """Return the worst of the verdicts, or `valid` if there are none."""
+    return max(verdicts, key=(Verdict.VALID, Verdict.UNKNOWN, Verdict.INVALID).index, default=Verdict.VALID)
+
+
 class Tally:
     """Running totals of the verdicts, anomalies and situations of a set of runs."""
 
@@ -58,9 +63,7 @@ class Tally:
         """The combined verdict: invalid if any run is invalid, otherwise unknown if any run is unknown or
         there are no runs, otherwise valid.
         """
-        if self.verdicts[Verdict.INVALID]:
-            return Verdict.INVALID
-        return Verdict.UNKNOWN if self.unknown or not self.runs else Verdict.VALID
+        return merge_verdicts(self.verdicts or [Verdict.UNKNOWN])
 
     def unreached_requirements(self, wanted: Iterable[str]) -> list[str]:
         """Return the names of the required system conditions (situations) in `wanted` that no run reached."""

@@ -7,7 +7,8 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from ...reports.hooks import write_report_or_remove_valid_run, write_unless_valid
+from ...reports.hooks import write_unless_valid
+from ...reports.retention import delete_or_report
 from ..api import registry
 from ..api.settings import ANY
 from ..app.comparison import DeliveryGuarantee
@@ -271,6 +272,6 @@ def command(
     engine = series.create_engine(
         ProcessPool(series.jobs or (None if simulated else 1), of_command=True),
         root=out,
-        after=write_report_or_remove_valid_run if simulated else write_unless_valid,
+        after=delete_or_report if simulated else write_unless_valid,
     )
     return run_many_seeds(spec, test.seeds, engine, (), (), as_json, series=series)

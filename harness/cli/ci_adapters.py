@@ -8,12 +8,13 @@ from collections import Counter
 import click
 from msgspec.structs import replace
 
-from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.ci.run import FAILED, PASSED, UNKNOWN, SuiteTestResult, explain_not_run, make_untested
+from ..campaign.ci.entries import Session, SuiteEntry
+from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import AdapterSearch, Test
 from ..campaign.engine import Engine
 from ..campaign.probe import can_probe, fit_series
+from ..campaign.search_decision import decide_search
 from ..run.planning.config_parsing import parse_duration_ms
 from .exploration import write_reports
 from .explore import BRANCHING_DEFAULTS, SearchRequest, run_search
@@ -32,23 +33,30 @@ def fit_test(test: Test, engine: Engine) -> Test:
     return replace(test, settings=probe.spec.settings)
 
 
-def search_adapter(test: AdapterSearch, engine: Engine, series: SeriesOptions) -> SuiteTestResult:
+class ServerSearch(SuiteEntry):
+    """A test that sets `explore` for an adapter."""
+
+    blames_input = False  # The server may be at fault if it does not start.
+
+    def __init__(self, test: AdapterSearch, series: SeriesOptions) -> None:
+        self.name = test.name
+        self._test = test
+        self._series = series
+
+    def run(self, session: Session) -> list[SuiteTestResult]:
+        return [_search(self._test, session, self._series)]
+
+
+def _search(test: AdapterSearch, session: Session, series: SeriesOptions) -> SuiteTestResult:
     """Search for the test's `explore` time, or for what remains of the suite's budget.
 
     The search continues after a finding, so that the list of signatures is complete.
     """
-    if engine.stop_reason:
-        return make_untested(test.name, explain_not_run(engine))
     wanted_s = parse_duration_ms(str(test.explore), "explore") / 1000
-    left_s = engine.budget.remaining_seconds
-    seconds = wanted_s if left_s is None else min(wanted_s, left_s)
+    seconds = session.limit_seconds(wanted_s)
     asked = replace(test.to_run_spec(), time_limit_ms=BRANCHING_DEFAULTS.time_limit_ms)
-    try:
-        exploration, spec, _ = run_search(asked, test.given, seconds, series, SearchRequest())
-    except UserError as error:
-        # A server that does not start must not cost the results of the other tests.
-        return make_untested(test.name, str(error))
-    engine.interrupted = exploration.interrupted
+    exploration, spec, _ = run_search(asked, test.given, seconds, series, SearchRequest())
+    session.engine.interrupted = exploration.interrupted
     findings, verdict = write_reports(exploration, spec, series.out)
     details = []
     for finding, _, lines in findings:
@@ -68,10 +76,9 @@ def search_adapter(test: AdapterSearch, engine: Engine, series: SeriesOptions) -
         notes.append(f"turned off in some or all runs: {', '.join(sorted(off))}")
     if exploration.page:
         notes.append(f"report: {shorten_path(exploration.page)}")
-    has_passed = exploration.is_conclusive and not exploration.interrupted
     return SuiteTestResult(
         name=test.name,
-        outcome=FAILED if findings else PASSED if has_passed else UNKNOWN,
+        outcome=OUTCOMES[decide_search(exploration).verdict],
         reason=verdict.partition(": ")[2],
         asked=exploration.runs,
         runs=exploration.runs,

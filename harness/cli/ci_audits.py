@@ -3,72 +3,52 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Self
 
 from ..api.errors import UserError
-from ..api.results import Verdict
-from ..campaign.ci.run import FAILED, PASSED, UNKNOWN, SuiteTestResult, explain_not_run, make_untested
-from ..campaign.ci.suite import Suite
-from ..campaign.engine import Engine
+from ..campaign.ci.entries import Session, TableEntry
+from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..run.checking.advice import AdviceEntry
 from ..run.planning.config_parsing import convert_config_data_to_type
 
 if TYPE_CHECKING:
     from ..audit.run import Audit
 
-OUTCOMES = {Verdict.VALID: PASSED, Verdict.INVALID: FAILED, Verdict.UNKNOWN: UNKNOWN}
 
+@dataclass
+class AuditTest(TableEntry):
+    """An audit, whose keys `AuditEntry` declares. Once it has started, it runs to completion."""
 
-def load_suite_audits(suite: Suite, path: Path) -> list[tuple[str, Audit]]:
-    """Read the files of every audit in the suite, and return the audits with their names.
+    name: str
+    audit: Audit
+    key = "audits"
 
-    Raises `UserError` for bad input.
-    """
-    if not suite.audits:
-        return []
-    # Imported here, because most suites have no audit.
-    from ..audit.run import Audit
-    from ..audit.suite_entry import AuditEntry
+    @classmethod
+    def parse(cls, given: Mapping[str, Any], at: str, folder: Path) -> Self:
+        # Imported here, because most suites have no audit.
+        from ..audit.run import Audit
+        from ..audit.suite_entry import AuditEntry
 
-    audits: dict[str, Audit] = {}
-    for number, given in enumerate(suite.audits):
-        place = ""
+        entry = convert_config_data_to_type(given, AuditEntry, at)
         try:
-            entry = convert_config_data_to_type(given, AuditEntry, f"audits[{number}]")
-            place = f"audit '{entry.name}': "
-            if entry.name in audits or any(test.name == entry.name for test in suite.tests):
-                raise UserError("another test or audit has the same name")
-            audits[entry.name] = Audit(entry.build_audit_request(path.parent))
+            return cls(entry.name, Audit(entry.build_audit_request(folder)))
         except UserError as error:
-            raise UserError(f"{path}: {place}{error}") from None
-    return list(audits.items())
+            raise UserError(f"audit '{entry.name}': {error}") from None
+
+    def run(self, session: Session) -> list[SuiteTestResult]:
+        return [_run_audit(self.name, self.audit, session)]
 
 
-def run_suite_audits(
-    audits: Sequence[tuple[str, Audit]], root: Path, cores: int | None, engine: Engine, *, quiet: bool
-) -> Iterator[SuiteTestResult]:
-    """Run the suite's configuration audits until the time budget of `engine` is spent. An audit that has
-    already started always runs to completion.
-    """
-    for name, audit in audits:
-        if not engine.stop_reason:
-            try:
-                yield _run_audit(name, audit, root, cores, quiet)
-                continue
-            except KeyboardInterrupt:
-                engine.interrupted = True
-        yield make_untested(name, explain_not_run(engine))
-
-
-def _run_audit(name: str, audit: Audit, root: Path, cores: int | None, quiet: bool) -> SuiteTestResult:
+def _run_audit(name: str, audit: Audit, session: Session) -> SuiteTestResult:
     from ...reports.audit_advice import list_deciding_blocks
     from ...reports.audit_text import describe_risk, describe_unresolved, describe_verdict
     from .audit import run_audit
 
     started = time.monotonic()
-    result, page = run_audit(audit, root / "audits", cores, quiet=quiet)
+    result, page = run_audit(audit, session.root / "audits", session.jobs, quiet=session.quiet)
     if result.interrupted:
         raise KeyboardInterrupt
     warnings = result.inputs.warnings if result.inputs else ()

@@ -3,79 +3,58 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Self
 
 import msgspec
 
 from ...reports.hooks import write_unless_valid
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.ci.run import SuiteRunner, SuiteTestResult, explain_not_run, make_untested
+from ..campaign.ci.entries import Session, TableEntry
+from ..campaign.ci.results import OUTCOMES, SuiteTestResult
+from ..campaign.ci.run import SuiteRunner
 from ..campaign.ci.suite import Suite, Test, split_command
 from ..campaign.engine import Engine
 from ..campaign.process_pool import ProcessPool
 from ..run.planning.config_parsing import convert_config_data_to_type
-from .ci_audits import OUTCOMES
 
 if TYPE_CHECKING:
     from ..compose.request import Subject
 
 
-def load_suite_projects(suite: Suite, path: Path) -> list[tuple[str, Subject]]:
-    """Resolve the project of each entry, and return it with the entry's name. Raises `UserError`."""
-    if not suite.compose:
-        return []
-    # Imported here, because most suites have no Compose project.
-    from ..compose.request import Request, Subject
-    from ..compose.series import Series
+@dataclass
+class ProjectTest(TableEntry):
+    """A Compose project, whose keys `Request` declares."""
 
-    projects: dict[str, Subject] = {}
-    for number, given in enumerate(suite.compose):
-        at = f"compose[{number}]"
-        entry = dict(given)
-        name = entry.pop("name", None)
-        try:
-            if not isinstance(name, str):
-                raise UserError(f"{at}: 'name' is missing")
-            if name in projects or any(test.name == name for test in suite.tests):
-                raise UserError(f"{at}: another test is named '{name}' too")
-            if isinstance(entry.get("command"), str):
-                entry["command"] = split_command(entry["command"], at)
-            projects[name] = Subject(convert_config_data_to_type(entry, Request, at), path.parent)
-            projects[name].validate()
-            if projects[name].request.is_series:
-                Series(projects[name])
-        except UserError as error:
-            raise UserError(f"{path}: {error}") from None
-    return list(projects.items())
+    name: str
+    subject: Subject
+    key = "compose"
 
+    @classmethod
+    def parse(cls, given: Mapping[str, Any], at: str, folder: Path) -> Self:
+        # Imported here, because most suites have no Compose project.
+        from ..compose.request import Request, Subject
+        from ..compose.series import Series
 
-def run_suite_projects(
-    projects: Sequence[tuple[str, Subject]],
-    root: Path,
-    engine: Engine,
-    errors: list[UserError],
-    *,
-    quiet: bool,
-) -> Iterator[SuiteTestResult]:
-    """Run the checklists, each with what remains of the suite's budget at most.
+        keys = dict(given)
+        if not isinstance(name := keys.pop("name", None), str):
+            raise UserError(f"{at}: 'name' is missing")
+        if isinstance(keys.get("command"), str):
+            keys["command"] = split_command(keys["command"], at)
+        subject = Subject(convert_config_data_to_type(keys, Request, at), folder)
+        subject.validate()
+        if subject.request.is_series:
+            Series(subject)
+        return cls(name, subject)
 
-    The error of a project that does not work is added to `errors`, so that the other results are reported.
-    """
-    for name, subject in projects:
-        if engine.stop_reason:
-            yield make_untested(name, explain_not_run(engine))
-            continue
-        try:
-            if subject.request.is_series:
-                yield from _run_series(name, subject, root, engine, quiet=quiet)
-            else:
-                yield _run_project(name, subject, root, engine, quiet=quiet)
-        except UserError as error:
-            errors.append(UserError(f"{name}: {error}"))
-            yield make_untested(name, str(error))
+    def run(self, session: Session) -> list[SuiteTestResult]:
+        arguments = (self.name, self.subject, session.root, session.engine)
+        if self.subject.request.is_series:
+            return _run_series(*arguments, quiet=session.quiet)
+        return [_run_project(*arguments, quiet=session.quiet)]
 
 
 def _run_series(

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Self
 
 import msgspec
 
 from ...reports import program_search as report
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.ci.run import SuiteTestResult, explain_not_run, make_untested
-from ..campaign.ci.suite import Suite, split_command
+from ..campaign.ci.entries import Session, TableEntry
+from ..campaign.ci.results import OUTCOMES, SuiteTestResult
+from ..campaign.ci.suite import split_command
 from ..campaign.crash_states.programs.results import ProgramTest
-from ..campaign.engine import Budget, Engine
+from ..campaign.engine import Budget
 from ..run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
-from .ci_audits import OUTCOMES
 from .programs import DEFAULT_TIMEOUT, build_program_test, run_search
 
 
@@ -34,82 +35,51 @@ class _Entry(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_u
     set: dict[str, Any] = {}
 
 
-class Program(NamedTuple):
+@dataclass
+class ProgramSearch(TableEntry):
+    """A search of a program's crash states. Its commands run in the suite's directory."""
+
     name: str
     test: ProgramTest
     budget_s: float
+    key = "programs"
+    blames_input = False  # The program may be at fault if it fails without a fault.
 
-
-def load_suite_programs(suite: Suite, path: Path) -> list[Program]:
-    """Return the test of each entry, whose commands run in the suite's directory. Raises `UserError`."""
-    names = [
-        *(test.name for test in suite.tests),
-        *(each.get("name") for each in (*suite.audits, *suite.compose)),
-    ]
-    programs = []
-    for number, given in enumerate(suite.programs):
-        at = f"programs[{number}]"
+    @classmethod
+    def parse(cls, given: Mapping[str, Any], at: str, folder: Path) -> Self:
+        entry = convert_config_data_to_type(given, _Entry, at)
+        command = split_command(entry.command, at) if isinstance(entry.command, str) else entry.command
+        if not (command and entry.checks):
+            raise UserError(f"{at}: 'command' and 'checks' must not be empty")
+        options = {"--seed": entry.seed, "--set": entry.set}
         try:
-            programs.append(_parse_entry(given, at, path.parent.resolve()))
+            test = build_program_test(
+                options, tuple(command), entry.setup, entry.checks, str(entry.test_timeout), folder.resolve()
+            )
+            return cls(entry.name, test, parse_duration_ms(str(entry.budget), "budget") / 1000)
         except UserError as error:
-            raise UserError(f"{path}: {error}") from None
-        if programs[-1].name in names:
-            raise UserError(f"{path}: {at}: another test is named '{programs[-1].name}' too")
-        names.append(programs[-1].name)
-    return programs
+            raise UserError(f"{at}: {error}") from None
 
-
-def _parse_entry(given: dict[str, Any], at: str, directory: Path) -> Program:
-    entry = convert_config_data_to_type(given, _Entry, at)
-    command = split_command(entry.command, at) if isinstance(entry.command, str) else entry.command
-    if not (command and entry.checks):
-        raise UserError(f"{at}: 'command' and 'checks' must not be empty")
-    options = {"--seed": entry.seed, "--set": entry.set}
-    try:
-        test = build_program_test(
-            options, tuple(command), entry.setup, entry.checks, str(entry.test_timeout), directory
+    def run(self, session: Session) -> Iterator[SuiteTestResult]:
+        engine, budget = session.engine, Budget(session.limit_seconds(self.budget_s))
+        result = run_search(
+            self.test, budget, session.root, session.jobs, quiet=session.quiet, fail_fast=engine.fail_fast
         )
-        return Program(entry.name, test, parse_duration_ms(str(entry.budget), "budget") / 1000)
-    except UserError as error:
-        raise UserError(f"{at}: {error}") from None
-
-
-def run_suite_programs(
-    programs: Sequence[Program], root: Path, cores: int | None, engine: Engine, *, quiet: bool
-) -> Iterator[SuiteTestResult]:
-    """Run the searches, each with what remains of the suite's budget at most."""
-    for program in programs:
-        if engine.stop_reason:
-            yield make_untested(program.name, explain_not_run(engine))
-            continue
-        try:
-            yield _run_program(program, root, cores, engine, quiet=quiet)
-        except UserError as error:
-            # A program that fails without a fault must not cost the results of the other tests.
-            yield make_untested(program.name, str(error))
-
-
-def _run_program(
-    program: Program, root: Path, cores: int | None, engine: Engine, *, quiet: bool
-) -> SuiteTestResult:
-    left_s = engine.budget.remaining_seconds
-    budget = Budget(program.budget_s if left_s is None else min(program.budget_s, left_s))
-    result = run_search(program.test, budget, root, cores, quiet=quiet, fail_fast=engine.fail_fast)
-    engine.interrupted = result.interrupted
-    _, outcome = report.describe_outcome(result)
-    return SuiteTestResult(
-        name=program.name,
-        outcome=OUTCOMES[result.verdict],
-        reason="; ".join([outcome, *map(report.format_title, result.found)]),
-        asked=result.states + result.errors,
-        runs=result.states + result.injected_errors,
-        found=dict(Counter(finding.kind for finding in result.found)),
-        failures=(),
-        seconds=result.seconds,
-        notes=(
-            *(f"reproduce {each.kind}: {report.format_replay_command(each)}" for each in result.found),
-            *result.warnings,
-            *report.list_notes(result),
-            *([f"report: {shorten_path(result.page)}"] if result.page else []),
-        ),
-    )
+        engine.interrupted = result.interrupted
+        _, outcome = report.describe_outcome(result)
+        yield SuiteTestResult(
+            name=self.name,
+            outcome=OUTCOMES[result.verdict],
+            reason="; ".join([outcome, *map(report.format_title, result.found)]),
+            asked=result.states + result.errors,
+            runs=result.states + result.injected_errors,
+            found=dict(Counter(finding.kind for finding in result.found)),
+            failures=(),
+            seconds=result.seconds,
+            notes=(
+                *(f"reproduce {each.kind}: {report.format_replay_command(each)}" for each in result.found),
+                *result.warnings,
+                *report.list_notes(result),
+                *([f"report: {shorten_path(result.page)}"] if result.page else []),
+            ),
+        )

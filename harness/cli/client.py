@@ -21,8 +21,11 @@ from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.error_response import ERROR_RESPONSE
 from ..api.errors import UserError, make_unknown_name_error
+from ..api.results import Verdict
+from ..campaign.decision import Requirements, decide
 from ..campaign.engine import Budget
-from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
+from ..campaign.exit_codes import INTERRUPTED, VALID
+from ..campaign.runs import RunLine, sketch_run
 from ..campaign.shard import Shard
 from ..drivers.command import anchor_command
 from ..drivers.kafka import DEFAULTS
@@ -157,13 +160,19 @@ def command(
         interrupted = True
     if as_json:
         click.echo(msgspec.json.encode({**library, "rows": list(rows.values())}))
-    statuses = {row.status for row in rows.values()} - {"unsupported"}
-    # The guarantees that a library supports may all be in other shards.
-    has_passed = statuses == {"pass"} or (series.shard is not None and not statuses)
-    code = INTERRUPTED if interrupted else INVALID if suite.is_invalid else VALID if has_passed else UNKNOWN
     every = [rows.get(name) or Row(name, "unknown", "not run: interrupted") for name in names]
+    runs = [_sketch_run(row) for row in every if row.anomalies or row.status != "unsupported"]
+    # The guarantees that a library supports may all be in other shards.
+    code = decide(runs, Requirements()).exit_code if runs or series.shard is None else VALID
+    code = INTERRUPTED if interrupted else code
     series.write_junit("chaos client", _list_cases(declaration.library, every, code))
     return code
+
+
+def _sketch_run(row: Row) -> RunLine:
+    if row.anomalies or row.status == "fail":
+        return sketch_run(Verdict.INVALID, row.detail)
+    return sketch_run(Verdict.VALID if row.status == "pass" else Verdict.UNKNOWN, row.detail)
 
 
 def _list_cases(library: str, rows: list[Row], exit_code: int) -> Iterator[junit.Case]:

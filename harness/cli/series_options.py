@@ -154,6 +154,7 @@ class SeriesOptions:
             journal=self.open_journal(self.prepare_journal(), shares_runs=shares_runs),
             reaching=reaching,
             fail_fast=self.fail_fast,
+            checks_blame=True,
             start_errors=start_errors,
         )
 

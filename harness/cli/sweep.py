@@ -14,6 +14,7 @@ from ...reports.junit import Case
 from ...reports.series_junit import list_cell_cases
 from ..api.errors import StartError, UserError
 from ..api.formatting import format_duration, shorten_path
+from ..campaign.decision import EXIT_CODES
 from ..campaign.engine import NOT_STARTED, Budget
 from ..campaign.executors import LOCAL, create_executor
 from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, INVALID, UNKNOWN, VALID
@@ -28,6 +29,7 @@ from ..campaign.sweep.figures import LOST
 from ..campaign.sweep.study import summarize_study
 from ..campaign.sweep.table import Table
 from ..campaign.sweep.trade_off import quote_rows
+from ..campaign.tally import merge_verdicts
 from . import options
 from .help_sections import SectionedCommand
 from .output import describe_models, print_models
@@ -64,7 +66,7 @@ def add_sweep_options(command: F) -> F:
                     ),
                     "situations": (
                         "State of the system that each combination of configuration and nemesis must reach "
-                        "if it injects faults and finds no anomaly (`chaos list situations`)."
+                        "if it injects faults (`chaos list situations`)."
                     ),
                 },
             ),
@@ -119,10 +121,9 @@ def command(
 
     Example: chaos sweep --workload produce --nemesis kill,partition --vary acks=0,1,all --seeds 20
 
-    The exit code is 1 if a cell (one configuration under one nemesis) contradicts its expected result. The
-    exit code is 3 if a cell is inconclusive. A cell is inconclusive if it was not run, if all its runs were
-    unknown, or if it found no anomaly and never reached the situations (coverage points) that the nemesis
-    targets or that --sometimes names. If no cell is contradicted or inconclusive, the exit code is 0.
+    The exit code is 1 if a cell (one configuration under one nemesis) contradicts its expected result, 3 if a
+    cell is inconclusive, and otherwise 0. A cell is decided like `chaos test`, except that one run with a
+    verdict is enough, and that any anomaly decides a cell that has no expected result.
     """
     if named == (LIST,):
         flags = {option.opts[0] for option in click.get_current_context().command.params}
@@ -296,7 +297,7 @@ def _run_sweep(folder: Path, where: str, series: SeriesOptions, budget: Budget) 
         start_errors=errors,
     )
     _print_sweep_results(folder, cells, series.as_json)
-    code = _compute_sweep_exit_code(cells)
+    code = EXIT_CODES[merge_verdicts(cell.verdict for cell in cells)]
     asked = sweeps.read_stored_sweep_definition(folder).seeds * len(cells)
     code = report_start_errors(errors, code)
     if errors and sum(cell.runs for cell in cells) + len(errors) == asked:
@@ -441,9 +442,3 @@ def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
             f"cannot write the report of {folder}: {error.strerror}; finished runs are kept: "
             f"{sweeps.format_sweep_resume_instructions(folder)}"
         ) from None
-
-
-def _compute_sweep_exit_code(cells: list[Cell]) -> int:
-    if any(cell.disagreements for cell in cells):
-        return INVALID
-    return VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN

@@ -17,15 +17,11 @@ from ..api.errors import StartError, UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
 from ..api.wire_protocol import MissingFeatureError
-from ..campaign.coverage import (
-    downgrade_if_unreached,
-    required_situations,
-)
+from ..campaign.coverage import find_coverage
+from ..campaign.decision import Decision, FailureWatch, Requirements, decide
 from ..campaign.definition import Test, parse_test_options
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import (
-    FailureWatch,
-    compute_exit_code,
     describe_expectation,
     validate_expected_anomalies,
 )
@@ -34,7 +30,7 @@ from ..campaign.probe import Probe, can_probe, fit_series, probe_server
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shard import Shard
-from ..campaign.tally import Summary, Tally, summarize_runs
+from ..campaign.tally import Summary, summarize_runs
 from ..run.execution.early_end import EndsEarly, at_any_violation
 from ..run.planning.plan import resolve_plan
 from . import options
@@ -188,24 +184,22 @@ def run_single_seed(
 ) -> int:
     """Run one seed, print its result and return the exit code."""
     plan = resolve_plan(spec)
-    wanted = required_situations(plan.system, spec.nemesis, 1, sometimes)
+    coverage = find_coverage(plan.system, spec.workload, spec.nemesis, sometimes)
     outcome, report = execute_run_with_progress_line(
         plan, spec, out, quiet=as_json, why=why, ends_early=ends_early
     )
-    summary = downgrade_if_unreached(
-        summarize_runs([summarize_run(outcome)]), plan.system, wanted, spec.workload, spec.nemesis
-    )
+    run = summarize_run(outcome)
+    decision = decide([run], Requirements(expect=expect, coverage=coverage))
+    summary = decision.apply_to(summarize_runs([run]))
     if as_json:
         click.echo(format_summary_json(summary))
     else:
         print_run_summary(outcome, report)
         if outcome.result.verdict is Verdict.VALID and registry.is_adapter_file_path(spec.system):
             click.echo(f"  next       chaos explore --system {shlex.quote(spec.system)}")
-        if Tally.from_runs(summary.runs).unreached_requirements(wanted):
-            click.echo(f"unknown: {summary.reason}")
-        _print_expectation(describe_expectation(summary, expect))
-    series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, expect))
-    return compute_exit_code(summary, expect)
+    _print_decision(decision, summary, expect, as_json, is_explained=run.verdict is Verdict.UNKNOWN)
+    series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, decision))
+    return INTERRUPTED if run.interrupted else decision.exit_code
 
 
 def run_many_seeds(
@@ -224,13 +218,14 @@ def run_many_seeds(
     HTML reports are written only for runs that are not valid. Use `chaos report` for the others.
     """
     plan = resolve_plan(spec)
-    required_situations(plan.system, spec.nemesis, runs, sometimes)  # Rejects an unknown name.
+    coverage = find_coverage(plan.system, spec.workload, spec.nemesis, sometimes)
     seeds = (series.shard or Shard()).select_seeds(range(spec.seed, spec.seed + runs))
     if not seeds:
         nothing = Summary(verdict=Verdict.VALID, reason=f"shard {series.shard} has no seeds", runs=())
         return series.report_empty_shard(format_summary_json(nothing))
     spec, runs = msgspec.structs.replace(spec, seed=seeds.start), len(seeds)
-    watch = FailureWatch(expect)
+    required = Requirements(expect=expect, coverage=coverage, seeds=runs)
+    watch = FailureWatch(required)
     progress = Progress(quiet=as_json)
     lines: list[RunLine] = []
 
@@ -267,30 +262,39 @@ def run_many_seeds(
         click.echo(omitted, err=as_json)
     if not obstacle:
         series.finish(engine)
-    wanted = required_situations(plan.system, spec.nemesis, len(lines), sometimes)
-    summary = downgrade_if_unreached(summarize_runs(lines), plan.system, wanted, spec.workload, spec.nemesis)
-    if engine.start_errors and summary.verdict is Verdict.VALID:
-        summary = msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=omitted)
+    summary = summarize_runs(lines)
+    decision = decide(
+        summary.runs, required, doubts=[omitted] if obstacle else engine.list_doubts(len(lines), runs)
+    )
+    summary = decision.apply_to(summary)
     if as_json:
         click.echo(format_summary_json(summary))
     else:
         print_models([spec])
         click.echo(format_campaign_summary(summary, verbose=options.is_verbose()))
-        _print_expectation(describe_expectation(summary, expect))
-    series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, expect, omitted))
-    if engine.interrupted and omitted:
+    _print_decision(decision, summary, expect, as_json, is_explained=summary.verdict is Verdict.UNKNOWN)
+    series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, decision, omitted))
+    if (engine.interrupted and omitted) or any(run.interrupted for run in lines):
         return INTERRUPTED
-    code = compute_exit_code(summary, expect, has_ended_early=bool(omitted))
-    return report_start_errors(engine.start_errors, code)
+    return report_start_errors(engine.start_errors, decision.exit_code)
 
 
 def _name_test(spec: Spec) -> str:
     return f"{registry.get_system_display_name(spec.system)} {spec.workload} {spec.nemesis}"
 
 
-def _print_expectation(sentence: str | None) -> None:
-    if sentence is not None:
+def _print_decision(
+    decision: Decision, summary: Summary, expect: tuple[str, ...], as_json: bool, *, is_explained: bool
+) -> None:
+    """Print the comparison with `--expect`, and the reason for `unknown` unless that `is_explained`."""
+    sentence = describe_expectation(summary, expect)
+    if sentence is not None and not as_json:
         click.echo(sentence)
+    is_in_json = as_json and summary.verdict is Verdict.UNKNOWN
+    if decision.verdict is Verdict.UNKNOWN and not (
+        is_explained or is_in_json or decision.reason == sentence
+    ):
+        click.echo(f"unknown: {decision.reason}", err=as_json)
 
 
 def _verify_determinism(spec: Spec, runs: int, as_json: bool) -> int:

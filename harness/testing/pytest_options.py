@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..api.errors import UserError
+from ..campaign.conditions import GateTest
 from ..campaign.definition import AtLeastOne, parse_test_options
-from ..campaign.limits import GateTest
 from ..campaign.resolution import Resolution, build_test_from_user_options
 
 

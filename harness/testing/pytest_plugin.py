@@ -28,7 +28,8 @@ from ..api import registry
 
 if TYPE_CHECKING:
     from ..api.spec import Spec
-    from ..campaign.limits import GateTest
+    from ..campaign.decision import Requirements
+    from ..campaign.limits import LimitCheck
     from ..campaign.resolution import Resolution
     from ..campaign.tally import Summary
     from .live_cluster import Running
@@ -187,6 +188,8 @@ class Chaos:
         self, caller: str, resolve: Callable[..., Resolution[Any]], options: Mapping[str, Any]
     ) -> Summary:
         __tracebackhide__ = True
+        import msgspec
+
         from ..api.errors import UserError
         from .pytest_options import RunOptions, parse_pytest_chaos_option_values, report_defaults_and_warnings
 
@@ -195,16 +198,11 @@ class Chaos:
             test = report_defaults_and_warnings(
                 resolve(options, RunOptions(), defaults=self._options, overrides=overrides, kind="option")
             )
-            spec, expected = test.to_run_spec(), test.complete_expectation()
+            test = msgspec.structs.replace(test, seeds=self._seeds or test.seeds)
+            spec, required = test.to_run_spec(), test.to_requirements()
         except UserError as error:
             raise pytest.UsageError(f"{caller}: {error}") from None
-        seeds = range(test.seed, test.seed + (self._seeds or test.seeds))
-        summary = self._run_seeds_and_assert_verdict(
-            spec, seeds, expected, test.cores, situations=test.situations
-        )
-        if test.parse_limits() or test.fail_on_not_shown:
-            _assert_limits(test, summary)
-        return summary
+        return self._run_seeds_and_assert_verdict(spec, required, test.cores)
 
     def replay(
         self, spec: str | Path | Spec, *, seeds: int = 1, times: int = 1, expect: Iterable[str] = ()
@@ -214,10 +212,13 @@ class Chaos:
         `spec` is JSON text (as written by `chaos shrink`), a run directory, or a `Spec` from
         `harness.testing.strategies`. On a non-deterministic backend, use `times` to repeat the run until it
         fails. An `unknown` verdict does not fail the test, because a minimized run has too few operations to
-        be `valid`. If a simulated failure was recorded by another build of chaos and does not recur, nearby
-        seeds and timings are tried. The test then passes with a warning.
+        be `valid`, unless the system does not recover in a stored test. If a simulated failure was recorded
+        by another build of chaos and does not recur, nearby seeds and timings are tried. The test then passes
+        with a warning.
         """
         __tracebackhide__ = True
+        from ..api.spec import Spec
+        from ..campaign.decision import require_no_recurrence
         from .pytest_options import OptionWarning
         from .recorded_failure import load_recorded_failure, warn_not_reproduced
 
@@ -225,63 +226,46 @@ class Chaos:
             message = "--chaos has no effect on chaos.replay, which runs the stored specification"
             warnings.warn(message, OptionWarning, stacklevel=2)
         read, origin = load_recorded_failure(spec, self._test_file)
-        expected = tuple(expect)
-        count = self._seeds or seeds
+        # A generated schedule may well prevent the recovery.
+        required = require_no_recurrence(
+            expect, self._seeds or seeds, allow_unrecovered=isinstance(spec, Spec)
+        )
         if origin is not None:
             sys.stderr.write(f"chaos.replay: {origin}\n")
         fallback = origin if registry.is_simulated(read.backend) else None
         for _ in range(max(1, times)):
-            summary = self._run_seeds_and_assert_verdict(
-                read, range(read.seed, read.seed + count), expected, None, thin=True, origin=fallback
-            )
+            summary = self._run_seeds_and_assert_verdict(read, required, origin=fallback)
         if origin is not None and not any(run.anomalies for run in summary.runs):
             warn_not_reproduced(origin, self._show_remarks)
         return summary
 
     def _run_seeds_and_assert_verdict(
-        self,
-        spec: Spec,
-        seeds: Iterable[int],
-        expected: tuple[str, ...],
-        cores: int | None,
-        thin: bool = False,
-        situations: tuple[str, ...] = (),
-        origin: str | None = None,
+        self, spec: Spec, required: Requirements, cores: int | None = None, origin: str | None = None
     ) -> Summary:
         from ...reports.advice import format_entries
         from ...reports.hazards import format_hazards
         from ...reports.hooks import write_unless_valid
         from ..api.errors import UserError
-        from ..campaign.coverage import (
-            downgrade_if_unreached,
-            required_situations,
-        )
+        from ..api.results import Verdict
+        from ..campaign.decision import decide
         from ..campaign.engine import run_spec_with_each_seed
-        from ..campaign.exit_codes import UNKNOWN, VALID
-        from ..campaign.expected_results import (
-            compute_exit_code,
-            decide_runs,
-            describe_expectation,
-            format_as_key,
-            list_findings,
-            resolve_expectation,
-            validate_expected_anomalies,
-        )
-        from ..campaign.runs import list_advice_of_series
+        from ..campaign.expect import format_as_key
+        from ..campaign.expected_results import describe_expectation, validate_expected_anomalies
+        from ..campaign.runs import list_advice_of_series, list_findings
         from ..campaign.tally import summarize_runs
         from ..run.planning.plan import pin_former_defaults, resolve_plan
         from .recorded_failure import search_nearby_runs
 
         __tracebackhide__ = True
+        expect, seeds = required.expect or (), range(spec.seed, spec.seed + required.seeds)
         try:
-            validate_expected_anomalies(expected)
+            validate_expected_anomalies(expect)
             spec = pin_former_defaults(spec)
-            system = resolve_plan(spec).system
-            wanted = required_situations(system, "", 0, situations)
+            resolve_plan(spec)
             summary = summarize_runs(
                 run_spec_with_each_seed(spec, seeds, root=self.root, cores=cores, after=write_unless_valid)
             )
-            summary = downgrade_if_unreached(summary, system, wanted)
+            doubts = ["the runs were interrupted"] if len(summary.runs) < len(seeds) else []
             heading = ""
             clean = not any(run.anomalies or run.interrupted for run in summary.runs)
             if origin is not None and clean and (nearby := search_nearby_runs(spec, self.root)):
@@ -289,38 +273,34 @@ class Chaos:
                 heading = f"{origin}: the failure recurred with a nearby seed and timing\n"
         except UserError as error:
             raise pytest.UsageError(str(error)) from None
-        code = compute_exit_code(summary, expected)
-        is_tolerated = thin and code == UNKNOWN and not decide_runs(summary.runs, expected).unproven
-        if code != VALID and not is_tolerated:
-            pytest.fail(
-                heading
-                + format_failure_message(summary, describe_expectation(summary, expected, format_as_key)),
-                pytrace=False,
-            )
+        decision = decide(summary.runs, required, doubts=doubts)
+        summary = decision.apply_to(summary)
+        sentence = describe_expectation(summary, expect, format_as_key)
+        if decision.objections:
+            if decision.verdict is Verdict.UNKNOWN:
+                heading += f"unknown: {decision.reason}\n"
+            pytest.fail(heading + format_failure_message(summary, sentence), pytrace=False)
+        if not decision.limits:
+            pytest.fail(_describe_limits(decision.limits, summary), pytrace=False)
         remarks = [entry for entry in list_advice_of_series(summary.runs) if not entry.anomalies]
         lines = format_entries(remarks) + format_hazards(summary.not_shown or ())
-        if any(map(resolve_expectation(expected, summary.runs).is_related, list_findings(summary.runs))):
-            lines.append(str(describe_expectation(summary, expected)))
+        if any(map(decision.expected.is_related, list_findings(summary.runs))):
+            lines.append(str(sentence))
         if lines:
             self._show_remarks("\n".join(lines))
         return summary
 
 
-def _assert_limits(test: GateTest, summary: Summary) -> None:
-    __tracebackhide__ = True
+def _describe_limits(limits: LimitCheck, summary: Summary) -> str:
     from ...reports.hazards import format_hazards
     from ...reports.hooks import try_write_report
-    from ..campaign.expected_results import resolve_expectation
 
-    limits = test.check_limits(summary.runs, resolve_expectation(test.complete_expectation(), summary.runs))
-    if limits:
-        return
     details = format_hazards(summary.not_shown or ())
     for run in summary.runs:
         if run.seed == limits.seed and run.dir:
             try_write_report(Path(run.dir))
             details = [_format_stored_run_summary(Path(run.dir))]
-    pytest.fail("\n".join([limits.reason, *details]), pytrace=False)
+    return "\n".join([limits.reason, *details])
 
 
 def format_failure_message(summary: Summary, expectation: str | None = None) -> str:

@@ -21,8 +21,10 @@ from ..api.results import Verdict, merge_results
 from ..api.spec import Spec
 from ..app.front_end import build_app_test
 from ..app.options import split_app_options
-from ..campaign.expected_results import resolve_expectation
-from ..campaign.limits import KEYS, GateTest, LimitCheck
+from ..campaign.conditions import KEYS, GateTest
+from ..campaign.controls import check_blame
+from ..campaign.decision import decide
+from ..campaign.limits import LimitCheck
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import summarize_run
 from ..histories.mapping.model import HistoryMapping, convert_to_history_mapping
@@ -92,7 +94,7 @@ def check_limits(
     if not (results and (test.parse_limits() or fail_on_not_shown)):
         raise UserError("chaos_harness.check_limits: pass at least one result and one limit")
     runs = [summarize_run(Outcome(Spec(seed=result.seed), result, None)) for result in results]
-    return test.check_limits(runs, resolve_expectation(test.complete_expectation(), runs))
+    return decide(runs, test.to_requirements()).limits
 
 
 def _reject_series_options(options: Mapping[str, Any]) -> None:
@@ -107,10 +109,11 @@ def _reject_series_options(options: Mapping[str, Any]) -> None:
 
 def _run_in_subprocess(spec: Spec, out: str | Path | None) -> RunResult:
     resolve_plan(spec)
+    after = f"{check_blame.__module__}:{check_blame.__name__}"
     with tempfile.TemporaryDirectory(prefix="chaos-") as scratch:
         root = Path(scratch if out is None else out).resolve()
         done = subprocess.run(
-            [sys.executable, "-m", "chaos_harness.harness.campaign.worker", str(root), ""],
+            [sys.executable, "-m", "chaos_harness.harness.campaign.worker", str(root), after],
             input=msgspec.json.encode(spec),
             capture_output=True,
             env={**os.environ, "PYTHONHASHSEED": HASH_SEED},

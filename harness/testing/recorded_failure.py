@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from ...reports.hooks import report_or_remove
+from ...reports.retention import report_or_remove
 from ..api.errors import UserError
 from ..api.spec import Spec
 from ..campaign.engine import Engine
@@ -83,7 +83,7 @@ def search_nearby_runs(spec: Spec, root: Path) -> RunLine | None:
     anomaly, or None.
     """
     search = NearbySearch(spec, lambda run: bool(run.anomalies))
-    engine = Engine(root=root)
+    engine = Engine(root=root, checks_blame=True)
     search.run(engine, report_or_remove)
     if engine.interrupted:
         raise KeyboardInterrupt

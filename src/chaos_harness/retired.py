@@ -4,7 +4,8 @@
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 PROCESS_PATTERN = re.compile(r"process \S+")
@@ -39,6 +40,35 @@ def format_reassignment_commands(document: Any, topics: Sequence[str], factor: i
     replicas = {(t, each.number): each.replicas for t in topics for each in document.partitions.get(t, ())}
     plan = plan_reassignment(replicas, sorted(map(int, document.broker_ids)), factor)
     return _list_kafka_commands("add-replicas", "", str(factor), targets=tuple(topics), plan=plan)
+
+
+def downgrade_if_unreached(
+    summary: Any, system: Any, wanted: Iterable[str], workload: str = "", nemesis: str = ""
+) -> Any:
+    from .harness.campaign.coverage import Coverage, describe_how_to_reach
+    from .harness.campaign.decision import Requirements, decide
+
+    coverage = Coverage({name: describe_how_to_reach(name, system, workload, nemesis) for name in wanted})
+    return decide(summary.runs, Requirements(coverage=coverage)).apply_to(summary)
+
+
+def load_suite_audits(suite: Any, path: Path) -> list[tuple[str, Any]]:
+    from .harness.campaign.ci.entries import load_entries
+    from .harness.cli.ci_audits import AuditTest
+
+    return [(entry.name, entry.audit) for entry in load_entries(AuditTest, suite, path, set())]
+
+
+def run_suite_audits(
+    audits: Sequence[Any], root: Path, cores: int | None, engine: Any, *, quiet: bool
+) -> Iterator[Any]:
+    from .harness.campaign.ci.entries import Session, run_entries
+    from .harness.cli.ci_audits import AuditTest
+
+    session = Session(engine, root, cores, quiet)
+    yield from run_entries([AuditTest(*each) for each in audits], session)
+    if session.errors:
+        raise session.errors[0]
 
 
 def _list_kafka_commands(means: Any, name: str, value: str, **fields: Any) -> list[str]:

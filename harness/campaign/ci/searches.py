@@ -4,33 +4,22 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ...api.formatting import shorten_path
+from ...api.probes import without_probes
+from ...api.results import Verdict
 from ...api.spec import Spec
 from ...run.planning.config_parsing import parse_duration_ms
 from ...run.planning.random_settings import mark_random_settings
-from ...run.stored import store
-from ...run.stored.repro import format_repro_command
+from ..controls import with_controls
+from ..decision import FailureWatch, is_failure
 from ..engine import Budget
 from ..expect import Expectation
-from ..expected_results import FailureWatch, list_findings, resolve_expectation
 from ..explore.branching.start import run_branching_search
 from ..explore.enumeration.repertoire import build_pattern_runs
 from ..explore.patterns import BUNDLED, read_patterns
-from ..explore.search import Exploration
 from ..process_pool import After
-from ..runs import Finding, RunLine
-from .run import (
-    FAILED,
-    NOT_RUN,
-    PASSED,
-    UNKNOWN,
-    FailedRun,
-    SuiteTestResult,
-    add_details,
-    describe_unexpected,
-    describe_unmet,
-    select_advice,
-)
+from ..runs import RunLine
+from ..search_decision import decide_search
+from .results import OUTCOMES, FailedRun, SuiteTestResult, add_details, format_repro, select_advice
 from .suite import Test
 
 MAX_FAILURES = 3
@@ -42,7 +31,8 @@ def run_search_of_test(
     """Search for the test's `explore` time, or for what remains of the suite's budget. The search ends at the
     first anomaly that the test does not expect. Raises `KeyboardInterrupt` if it is interrupted.
     """
-    watch = FailureWatch(test.expect)
+    required = test.to_requirements()
+    watch = FailureWatch(required)
     wanted_s = parse_duration_ms(str(test.explore), "explore") / 1000
     left_s = remaining.remaining_seconds
     seconds = wanted_s if left_s is None else max(0.0, min(wanted_s, left_s))
@@ -55,12 +45,12 @@ def run_search_of_test(
             stored.append((spec, run))
             has_failed |= watch.has_failed(run)
 
-    searched = mark_random_settings(test.to_run_spec())
+    searched = mark_random_settings(without_probes(test.to_run_spec()))
     exploration = run_branching_search(
         searched,
         Budget(seconds),
         root=root,
-        after=after,
+        after=with_controls(after),
         cores=cores,
         observe=lambda exploration: has_failed,
         on_stored=keep_run,
@@ -70,15 +60,14 @@ def run_search_of_test(
     if exploration.interrupted:
         raise KeyboardInterrupt
     runs = [run for _, run in stored]
-    expected = resolve_expectation(test.expect, runs)
-    failed = [(spec, run) for spec, run in stored if expected.list_unexpected(run.anomalies)]
-    outcome, reason = _decide_outcome(
-        expected, exploration, list_findings(runs), has_ended_early=seconds < wanted_s
-    )
+    decision = decide_search(exploration, required, runs, has_ended_early=seconds < wanted_s)
+    expected = decision.expected
+    failed = [(spec, run) for spec, run in stored if is_failure(run, expected)]
+    is_clean = decision.verdict is Verdict.VALID and not runs
     return SuiteTestResult(
         name=test.name,
-        outcome=outcome,
-        reason=reason,
+        outcome=OUTCOMES[decision.verdict],
+        reason=decision.reason + f", of which {exploration.checked} were checked" * is_clean,
         asked=exploration.runs,
         runs=exploration.runs,
         found={finding.name: 1 for finding, _ in exploration.found},
@@ -93,25 +82,7 @@ def run_search_of_test(
 
 
 def _describe_failure(expected: Expectation, spec: Spec, run: RunLine) -> FailedRun:
-    repro = format_repro_command(spec, schedule_file=shorten_path(f"{run.dir}/{store.SCHEDULE}"))
-    failure = FailedRun(run=run, repro=repro, again="found by the search, and again in an ordinary run")
+    failure = FailedRun(
+        run=run, repro=format_repro(spec, run), again="found by the search, and again in an ordinary run"
+    )
     return add_details(failure, expected)
-
-
-def _decide_outcome(
-    expected: Expectation, exploration: Exploration, findings: list[Finding], *, has_ended_early: bool
-) -> tuple[str, str]:
-    branches = f"{exploration.branches} branches"
-    if expected.list_unexpected(findings):
-        where = f"within {branches}" if exploration.runs else "with a known pattern"
-        return FAILED, describe_unexpected(expected, findings, where)
-    if not (exploration.runs or findings):
-        return UNKNOWN, NOT_RUN
-    decision = expected.decide(expected.list_names(findings), has_ended_early=has_ended_early)
-    if unmet := describe_unmet(decision, branches):
-        return unmet
-    if findings:
-        return PASSED, f"found as expected: {expected.describe_found(findings)}"
-    if not exploration.is_conclusive:
-        return UNKNOWN, f"the search of {branches} was inconclusive: run `chaos explore` for details"
-    return PASSED, f"no anomaly in {branches}, of which {exploration.checked} were checked"

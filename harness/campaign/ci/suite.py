@@ -40,10 +40,11 @@ from ...api.settings import ANY
 from ...files.text import read_text, read_toml
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
 from ...run.planning.plan import resolve_plan
+from ..conditions import GateTest
+from ..decision import Requirements
 from ..definition import parse_test_options
 from ..expect import parse_expected_anomalies
 from ..explore.branching.start import find_reason_against_branching
-from ..limits import GateTest
 from ..resolution import Resolution, build_test_from_user_options
 
 OWN_FILE = "chaos.toml"
@@ -55,7 +56,9 @@ NOT_IN_ADAPTER_SEARCH = {
     "time_limit_ms": "time-limit",
     "allow_unknown": "allow-unknown",
 }
-"""The key of each field that an `AdapterSearch` would ignore."""
+"""The key of each field that an `AdapterSearch` would ignore. They are errors."""
+NOT_IN_SIMULATED_SEARCH = ("seeds", "runs", "allow-unknown")
+"""The keys that a simulated search ignores. Releases accepted them, so they only cause a warning."""
 
 
 class Test(GateTest, frozen=True, kw_only=True):
@@ -70,6 +73,9 @@ class Test(GateTest, frozen=True, kw_only=True):
     """The file that `schedule` was read from, for the command that reproduces a failure."""
     explore: str | float | None = None
     """If set, the test is a search of this duration instead of a series of seeds."""
+
+    def to_requirements(self) -> Requirements:
+        return msgspec.structs.replace(super().to_requirements(), allow_unknown=self.allow_unknown)
 
 
 class AdapterSearch(Test, frozen=True, kw_only=True):
@@ -235,6 +241,12 @@ def _prefix_messages_with_test_name(
     """
     test = resolution.test
     warnings = list(resolution.warnings)
+    if test.explore is not None:
+        warnings += [
+            f"{key} has no effect on a search, which chooses its own runs: remove it, or remove 'explore'"
+            for key in given
+            if key.removeprefix("--").replace("_", "-") in NOT_IN_SIMULATED_SEARCH
+        ]
     if "repeat" in given and registry.is_simulated(test.backend):
         warnings.append(
             "repeat has no effect in simulation, where a failure is always rerun once: "
@@ -272,11 +284,7 @@ def _validate_suite(suite: Suite, path: Path) -> None:
                 if not isinstance(test, AdapterSearch) and (reason := find_reason_against_branching(spec)):
                     raise UserError(f"explore: {reason}: change the test, or remove 'explore'")
                 spec = msgspec.structs.replace(spec, nemesis="none")
-            plan = resolve_plan(spec)
-            for situation in test.situations:
-                if situation not in plan.system.situations:
-                    raise registry.unknown_name_error_for_system(
-                        plan.system, "situation", situation, lambda s: s.situations
-                    )
+            resolve_plan(spec)
+            test.to_requirements()
         except UserError as error:
             raise UserError(f"{path}: test '{test.name}': {error}") from None

@@ -11,14 +11,12 @@ from typing import Any
 import msgspec
 
 from ...api import anomalies, registry
-from ...api.formatting import format_count
 from ...api.hazards import UnshownHazard, merge_unshown
 from ...api.impact import Impact
 from ...api.results import Verdict
-from ...run.checking.overload import describe_unproven
-from ..coverage import describe_unreached_system_states, required_situations
-from ..expect import parse_expected_anomalies
-from ..runs import Finding, describe_unrecovered_run
+from ..coverage import find_coverage
+from ..decision import Requirements, decide
+from ..runs import Finding, RunLine, describe_unrecovered_run, list_unshown_hazards, sketch_run
 from ..tally import Tally
 from .figures import Figure, summarize_impacts
 from .matrix import Matrix, Row, cell_expectation
@@ -72,13 +70,13 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     unknown: tuple[str, ...]
     """The reasons given by inconclusive runs."""
     missed: str | None = None
-    """For a cell without anomalies, a description of the required situations that it missed and how to
-    reach them. For a cell with a prediction, the reason why its runs do not decide it.
-    """
+    """Why the runs do not decide the cell, such as the required situations that they missed."""
     prediction: str | None
     disagreements: tuple[str, ...]
+    verdict: Verdict = Verdict.UNKNOWN
+    """Whether the cell met its prediction or, without one, gave a definite result."""
     unrecovered: str | None = None
-    """For a cell without anomalies, the description of a run in which the system did not recover."""
+    """The description of a run in which the system did not recover, if that leaves the cell undecided."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that no run of the cell showed."""
     figures: dict[str, Figure] = {}
@@ -132,32 +130,15 @@ def group_unshown(cells: Sequence[Cell]) -> dict[tuple[str, ...], list[UnshownHa
 
 def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[str, Any]]) -> Cell:
     prediction = cell_expectation(matrix, row, nemesis)
-    tally = Tally()
-    for run in runs:
-        verdict = Verdict(run["verdict"])
-        reason = run["reason"]
-        tally.add_to_totals(verdict, reason, run["anomalies"], dict(run["situations"]))
+    sketches = [_sketch_run(run) for run in runs]
+    tally = Tally.from_runs(sketches)
     found = tally.found
-    wrong: list[str] = []
-    missed = None if found or not runs else _describe_unreached(matrix, nemesis, tally)
-    if prediction and runs:
-        decision = parse_expected_anomalies(prediction).decide(
-            _list_deciding_names(prediction, runs),
-            unproven={name for run in runs for name in run.get("unproven") or ()},
-            corollaries=matrix.corollaries,
-            has_ended_early=len(runs) < matrix.seeds,
-        )
-        wrong = decision.describe_failure(len(runs))
-        if decision.unproven:
-            missed = describe_unproven(decision.unproven)
-        elif decision.verdict is Verdict.UNKNOWN:
-            missed = f"the sweep ended before {', '.join(decision.missing)} was found"
-    hazards = msgspec.convert(
-        [each for run in runs for each in run.get("not_shown", ())], list[UnshownHazard]
-    )
-    samples = [
-        Sample(run["seed"], msgspec.convert(run["impact"], Impact)) for run in runs if run.get("impact")
-    ]
+    decision = decide(sketches, list_requirements(matrix, row, nemesis))
+    # Without a prediction, the counts of the verdicts already show that a cell is inconclusive.
+    doubts = ("unproven", "unreached", *(("inconclusive", "missing") if prediction else ()))
+    is_open = decision.verdict is Verdict.UNKNOWN and bool(runs)
+    unrecovered = next((run for run in runs if run.get("unrecovered")), None)
+    samples = [Sample(run.seed, run.impact) for run in sketches if run.impact]
     untested = [run.get("untested") for run in runs]
     return Cell(
         row=row.name,
@@ -172,21 +153,19 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         p99_ms=_compute_median_ignoring_none(run["p99_ms"] for run in runs),
         examples=tuple(_find_smallest_run_with_anomaly(name, runs) for name in found),
         unknown=tuple(tally.unknown)[:3],
-        missed=missed,
+        missed=decision.get_reason(*doubts) if is_open else None,
         prediction=prediction,
-        disagreements=tuple(wrong),
-        not_shown=merge_unshown(hazards, found) or msgspec.UNSET,
+        disagreements=tuple(decision.comparison.describe_failure(len(runs))),
+        verdict=decision.verdict,
+        not_shown=list_unshown_hazards(sketches) or msgspec.UNSET,
         figures=summarize_impacts(each.impact for each in samples),
         worst=max(samples, key=_measure_damage, default=None),
         untested=untested[0] if runs and all(untested) and not found else None,
-        unrecovered=next(
-            (
-                describe_unrecovered_run(run["dir"], run["reason"])
-                for run in runs
-                if run.get("unrecovered") and not found
-            ),
-            None,
-        ),
+        unrecovered=describe_unrecovered_run(
+            unrecovered["dir"] or f"with seed {unrecovered['seed']}", unrecovered["reason"]
+        )
+        if unrecovered and decision.get_reason("unrecovered")
+        else None,
     )
 
 
@@ -196,27 +175,36 @@ def _measure_damage(sample: Sample) -> tuple[int, float]:
     return impact.loss.writes if impact.loss else 0, outage_s
 
 
-def _describe_unreached(matrix: Matrix, nemesis: str, tally: Tally) -> str | None:
-    system = registry.load("systems", matrix.system)
+def list_requirements(matrix: Matrix, row: Row, nemesis: str) -> Requirements:
+    """Return what the runs of a cell must show. One run with a verdict is enough to decide it."""
+    prediction = cell_expectation(matrix, row, nemesis)
     asked = () if nemesis == NO_FAULTS else matrix.situations
-    never = tally.unreached_requirements(required_situations(system, nemesis, tally.runs, asked))
-    return (
-        f"{format_count(tally.runs, 'run')} {describe_unreached_system_states(system, never)}"
-        if never
-        else None
+    workload = row.changes.get("workload", matrix.workload)
+    return Requirements(
+        expect=(prediction,) if prediction else None,
+        corollaries=matrix.corollaries,
+        coverage=find_coverage(registry.load("systems", matrix.system), workload, nemesis, asked),
+        seeds=matrix.seeds,
+        allow_unknown=matrix.seeds - 1,
     )
 
 
-def _list_deciding_names(prediction: str, runs: list[Mapping[str, Any]]) -> list[str]:
-    """Return the anomalies of the runs, without those that the setting behind a predicted one explains."""
-    findings = [
-        Finding(name, 1, "", settings=tuple(run.get("blamed", {}).get(name, ())))
-        for run in runs
-        for name in run["anomalies"]
-    ]
-    hazards = (msgspec.convert(each, UnshownHazard) for run in runs for each in run.get("not_shown", ()))
-    unshown = merge_unshown(hazards, {each.name for each in findings})
-    return parse_expected_anomalies(prediction).with_causes(findings, unshown).list_names(findings)
+def _sketch_run(run: Mapping[str, Any]) -> RunLine:
+    blamed = run.get("blamed", {})
+    return sketch_run(
+        Verdict(run["verdict"]),
+        run["reason"],
+        seed=run["seed"],
+        anomalies=tuple(
+            Finding(name, 1, "", settings=tuple(blamed.get(name, ()))) for name in run["anomalies"]
+        ),
+        situations=dict(run["situations"]),
+        unrecovered=bool(run.get("unrecovered")),
+        unproven=tuple(run.get("unproven") or ()),
+        unconfirmed=tuple(run.get("unconfirmed", ())),
+        not_shown=msgspec.convert(run.get("not_shown", ()), tuple[UnshownHazard, ...]),
+        impact=msgspec.convert(run["impact"], Impact) if run.get("impact") else msgspec.UNSET,
+    )
 
 
 def _find_smallest_run_with_anomaly(anomaly: str, runs: list[Mapping[str, Any]]) -> Example:

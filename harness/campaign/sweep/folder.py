@@ -16,18 +16,18 @@ from ...api.errors import StartError, UserError
 from ...api.results import Verdict
 from ...files.atomic_write import write_atomically
 from ...run.stored import store
+from ..decision import FailureWatch
 from ..engine import Budget, Engine
 from ..executors import Executor
 from ..expect import parse_expected_anomalies
 from ..runs import RunLine
-from .cells import NO_FAULTS, Cell, summarize_cells
+from .cells import NO_FAULTS, Cell, list_requirements, summarize_cells
 from .matrix import (
     DEFAULT_ROW,
     Matrix,
     Row,
     RunCoordinates,
     build_sweep_matrix_from_dict,
-    cell_expectation,
     cell_spec,
     iter_run_specs_of_sweep,
     name_configuration,
@@ -121,8 +121,22 @@ def run_sweep(
     progress = Progress(len(done), len(matrix.rows) * len(matrix.nemeses) * matrix.seeds, len(done))
     backends = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed).backend for row in matrix.rows}
     keeper = RunDirectoryPruner(table, {row for row, on in backends.items() if not registry.is_simulated(on)})
+    required = {
+        (row.name, nemesis): list_requirements(matrix, row, nemesis)
+        for row in matrix.rows
+        for nemesis in matrix.nemeses
+    }
+    watches = {cell: FailureWatch(each) for cell, each in required.items()}
     engine = Engine(
-        executor, root=folder / RUNS, budget=budget, fail_fast=fail_fast, start_errors=start_errors
+        executor,
+        root=folder / RUNS,
+        budget=budget,
+        fail_fast=fail_fast,
+        # Blame decides nothing unless an anomaly is expected.
+        checks_blame=any(
+            parse_expected_anomalies(each.expect or ()).allowed_anomaly_names for each in required.values()
+        ),
+        start_errors=start_errors,
     )
     began_s = engine.budget.elapsed_seconds
 
@@ -130,7 +144,7 @@ def run_sweep(
         table.add(place, keeper.keep_or_delete_run_directory(place, finished))
         progress.done += 1
         progress.seconds = engine.budget.elapsed_seconds - began_s
-        if fail_fast and _is_unexpected(matrix, place, finished):
+        if watches[place.row, place.nemesis].has_failed(finished):
             engine.record_failure()
         observe(progress, finished)
 
@@ -149,17 +163,6 @@ def run_sweep(
         raise UserError(
             f"{error}; finished runs are kept: {format_sweep_resume_instructions(folder)}"
         ) from None
-
-
-def _is_unexpected(matrix: Matrix, place: RunCoordinates, run: RunLine) -> bool:
-    """Return True if the run contradicts its cell's expectation, whatever the other runs find."""
-    row = next(row for row in matrix.rows if row.name == place.row)
-    if (prediction := cell_expectation(matrix, row, place.nemesis)) is None:
-        return False
-    expected = parse_expected_anomalies(prediction).with_causes(run.anomalies, run.not_shown or ())
-    allowed = expected.allowed_anomaly_names
-    allowed = allowed.union(*(matrix.corollaries.get(name, ()) for name in allowed))
-    return not allowed.issuperset(expected.list_names(run.anomalies))
 
 
 def describe_unfinished_sweep(

@@ -169,6 +169,8 @@ class RunResult(msgspec.Struct, kw_only=True):
     """True if the machine gave the nodes or the clients too little time in the final phase."""
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because the overload can explain them."""
+    unconfirmed: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The names of the anomalies whose control run with the safe setting was inconclusive."""
     masked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The signatures of the wrong replies that are only remarks until the anomalies are accepted."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET

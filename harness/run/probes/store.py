@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...api.capabilities import DefiniteFailure
+from ...api.impact import NO_READS
 from ...api.probes import PROBE_KEYS, PROBE_PREFIX, Probing, Wait, list_probe_keys
 from ...api.workload import Test
 from .tasks import describe_refusal, spawn_quietly
@@ -102,7 +103,7 @@ class StoreProbe:
             )
             return
         if OPERATIONS[self._capability].reads is None:
-            self._probing.unmeasured = {"reads": f"the clients of {self._capability} have no read to probe"}
+            self._probing.unmeasured = {"reads": NO_READS}
         elif not await self._try("reads"):
             self._probing.unmeasured = {"reads": describe_refusal("reads", self._error)}
 

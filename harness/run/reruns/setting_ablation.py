@@ -42,6 +42,7 @@ def test_suspected_settings(plan: Plan, outcome: Outcome) -> Outcome:
     runs = _ControlRuns(plan)
     answers = {name: runs.retest_safely(suspect) for name, suspect in suspects.items()}
     _apply_reruns(result, answers)
+    result.unconfirmed = tuple(runs.unconfirmed) or msgspec.UNSET
     if outcome.folder is not None:
         store.write_result(outcome.folder, result)
     return outcome
@@ -54,17 +55,19 @@ def verify_stored_suspects(outcome: Outcome) -> Outcome:
     Does nothing if the run was recorded with a different minor version of chaos or Python, which may not
     reproduce it, or if repeating it would execute code outside chaos.
     """
-    if (
-        outcome.folder is None
-        or not _anomalies_to_retest(outcome.result)
-        or not registry.is_simulated(outcome.spec.backend)
-        or describe_stored_code(outcome.spec, to_run=True)
-    ):
+    if not _can_verify(outcome) or describe_stored_code(outcome.spec, to_run=True):
         return outcome
     made_by = outcome.result.chaos_version, outcome.result.python
     if [parse_series(version) for version in made_by] != [
         parse_series(version) for version in (get_chaos_version(), platform.python_version())
     ]:
+        return outcome
+    return verify_suspects(outcome)
+
+
+def verify_suspects(outcome: Outcome) -> Outcome:
+    """Test the suspected settings of a run that this process has made and stored."""
+    if outcome.folder is None or not _can_verify(outcome):
         return outcome
     try:
         schedule = store.read_fault_schedule(outcome.folder)
@@ -73,6 +76,10 @@ def verify_stored_suspects(outcome: Outcome) -> Outcome:
         # The run's system or one of its settings no longer exists, so keep the stored result.
         return outcome
     return test_suspected_settings(plan, outcome)
+
+
+def _can_verify(outcome: Outcome) -> bool:
+    return bool(_anomalies_to_retest(outcome.result)) and registry.is_simulated(outcome.spec.backend)
 
 
 def _anomalies_to_retest(result: RunResult) -> dict[str, Anomaly]:
@@ -119,6 +126,8 @@ class _ControlRuns:
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
         self._found: dict[str, RunResult | None] = {}
+        self.unconfirmed: list[str] = []
+        """The names of the anomalies whose control run was inconclusive."""
 
     def retest_safely(self, suspect: Anomaly) -> Anomaly | None:
         """Rerun the test, changing the settings suspected of causing an anomaly to safe values one by one,
@@ -130,7 +139,10 @@ class _ControlRuns:
         while (choice := suspect.permitted_by) and choice.safe is not None and choice.setting not in safe:
             safe[choice.setting] = choice.safe
             result = self._run_with_safe_settings(safe)
-            if result is None or (found := _index_anomalies(result)) is None:
+            if result is None:
+                return None
+            if (found := _index_anomalies(result)) is None:
+                self.unconfirmed.append(suspect.name)
                 return None
             if suspect.name not in found:
                 rerun = AblationResult(safe, silent=True)

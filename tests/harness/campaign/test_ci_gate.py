@@ -20,6 +20,7 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import run, suite
 from chaos_harness.harness.campaign.ci.corpus import Entry
+from chaos_harness.harness.campaign.ci.results import FAILED, PASSED, UNKNOWN
 from chaos_harness.harness.campaign.engine import Budget, Engine
 from chaos_harness.harness.campaign.nearby_runs import NEARBY_RUNS, list_seed_and_timing_variants
 from chaos_harness.harness.campaign.runs import Finding, RunLine
@@ -89,27 +90,27 @@ def run_gate(
 )
 def test_an_entry_from_any_other_build_is_searched(version: str, build: str) -> None:
     result = run_gate(version, build, failing=(7,))["entry"]
-    assert (result.outcome, result.runs, result.failures[0].run.seed) == (run.FAILED, 8, 7)
+    assert (result.outcome, result.runs, result.failures[0].run.seed) == (FAILED, 8, 7)
     assert result.notes[0].startswith("recorded by another")
 
 
 def test_an_older_entry_that_does_not_recur_is_not_called_fixed() -> None:
     result = run_gate("0.9.0")["entry"]
-    assert result.outcome == run.PASSED
+    assert result.outcome == PASSED
     assert "not reproduced by this version" in result.reason
 
 
 def test_an_entry_from_this_build_is_replayed_once() -> None:
     result = run_gate(get_chaos_version(), hash_build(), failing=(7,))["entry"]
-    assert (result.outcome, result.runs, result.notes) == (run.PASSED, 1, ())
+    assert (result.outcome, result.runs, result.notes) == (PASSED, 1, ())
 
 
 @pytest.mark.parametrize(
     ("budget", "outcome", "runs"),
     [
-        (None, run.PASSED, 1 + NEARBY_RUNS),
-        (2 + NEARBY_RUNS, run.PASSED, 1 + NEARBY_RUNS),
-        (10, run.UNKNOWN, 9),
+        (None, PASSED, 1 + NEARBY_RUNS),
+        (2 + NEARBY_RUNS, PASSED, 1 + NEARBY_RUNS),
+        (10, UNKNOWN, 9),
     ],
 )
 def test_the_search_is_bounded_and_leaves_budget_for_the_tests(
@@ -117,7 +118,7 @@ def test_the_search_is_bounded_and_leaves_budget_for_the_tests(
 ) -> None:
     results = run_gate("0.1.0", runs=budget)
     assert (results["entry"].outcome, results["entry"].runs) == (outcome, runs)
-    assert results["test"].outcome == run.PASSED
+    assert results["test"].outcome == PASSED
 
 
 def test_nearby_runs_keep_the_order_of_faults_and_mostly_outlast_them() -> None:

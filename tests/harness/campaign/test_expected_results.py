@@ -6,8 +6,8 @@ import pytest
 
 from chaos_harness.harness.api.hazards import UnshownHazard
 from chaos_harness.harness.api.results import AblationResult, Anomaly, UnsafeSetting, Verdict
+from chaos_harness.harness.campaign.decision import FailureWatch, Requirements, decide
 from chaos_harness.harness.campaign.expected_results import (
-    FailureWatch,
     compute_exit_code,
     describe_expectation,
 )
@@ -100,7 +100,7 @@ def test_a_sweep_applies_the_same_rule(setting, disagreements, tmp_path):
 
 def test_a_series_waits_for_the_expected_anomaly():
     run = make_run(DUPLICATE, not_shown=PERMITS_LOSS)
-    assert not FailureWatch(["lost-write"]).has_failed(run)
-    assert FailureWatch([]).has_failed(run)
-    assert compute_exit_code(summarize_runs([run]), ["lost-write"], has_ended_early=True) == 3
+    assert not FailureWatch(Requirements(expect=("lost-write",))).has_failed(run)
+    assert FailureWatch(Requirements()).has_failed(run)
+    assert decide([run], Requirements(expect=("lost-write",), seeds=2)).exit_code == 3
     assert compute_exit_code(summarize_runs([run]), ["lost-write"]) == 1

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 import chaos_harness
 from chaos_harness import RunResult, UserError, Verdict, check_limits
 from chaos_harness.harness.api.hazards import UnshownHazard
-from chaos_harness.harness.api.impact import Impact, Loss, Outage, Period
+from chaos_harness.harness.api.impact import NO_READS, Impact, Loss, Outage, Period
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.cli.group import chaos as command
 
@@ -18,7 +18,8 @@ def measure(**fields):
     return RunResult(verdict=Verdict.VALID, impact=Impact(start_s=0, end_s=60, **fields))
 
 
-TWICE = Outage(5, 3, (Period(1, 4), Period(58, 60, unfinished=True)))
+TWICE = Outage(5, 3, (Period(1, 4), Period(50, 52)))
+AT_THE_END = Outage(5, 3, (Period(1, 4), Period(58, 60, unfinished=True)))
 UNFINISHED = Outage(3, 3, (Period(57, 59, partial=True), Period(59, 60, unfinished=True)))
 LOSS = Loss(writes=30, largest=20, longest_s=1.5)
 
@@ -26,7 +27,17 @@ LOSS = Loss(writes=30, largest=20, longest_s=1.5)
 @pytest.mark.parametrize(
     ("limits", "result", "verdict"),
     [
-        ({"max_outage": 3}, measure(writes=TWICE), "valid"),
+        ({"max_outage": 3}, measure(writes=TWICE, reads=TWICE), "valid"),
+        ({"max_outage": 3}, measure(writes=TWICE, unmeasured={"reads": NO_READS}), "valid"),
+        ({"max_read_outage": 3}, measure(writes=TWICE, unmeasured={"reads": NO_READS}), "unknown"),
+        ({"max_outage": 3}, measure(writes=TWICE, unmeasured={"reads": "no read succeeded"}), "unknown"),
+        ({"max_write_outage": 3}, measure(writes=TWICE), "valid"),
+        ({"max_write_outage": 9}, measure(writes=AT_THE_END), "unknown"),
+        ({"max_outage": 9}, measure(writes=TWICE, reads=AT_THE_END), "unknown"),
+        ({"max_write_outage": 3}, measure(writes=Outage(3, 3, longest_at_most_s=3.5)), "unknown"),
+        ({"max_write_outage": 3.5}, measure(writes=Outage(3, 3, longest_at_most_s=3.5)), "valid"),
+        ({"max_loss": 20}, measure(loss=Loss(writes=30, largest=20, largest_at_most=30)), "unknown"),
+        ({"max_loss": 30}, measure(loss=Loss(writes=30, largest=20, largest_at_most=30)), "valid"),
         ({"max_outage": "2999ms"}, measure(writes=TWICE), "invalid"),
         ({"max_outage": 2}, measure(writes=Outage(), reads=TWICE), "invalid"),
         ({"max_outage": 0, "max_read_outage": 3}, measure(writes=Outage(), reads=TWICE), "valid"),
@@ -34,9 +45,9 @@ LOSS = Loss(writes=30, largest=20, longest_s=1.5)
         ({"max_read_outage": 9}, measure(writes=TWICE), "unknown"),
         ({"max_outage": 9}, measure(reads=TWICE), "unknown"),
         ({"max_outage": 9}, RunResult(verdict=Verdict.VALID), "unknown"),
-        ({"max_outage": 9}, measure(writes=UNFINISHED), "unknown"),
+        ({"max_write_outage": 9}, measure(writes=UNFINISHED), "unknown"),
         ({"max_outage": 2}, measure(writes=UNFINISHED), "invalid"),
-        ({"max_outage": 9}, measure(writes=Outage(1, 1, unobserved_s=10)), "unknown"),
+        ({"max_write_outage": 9}, measure(writes=Outage(1, 1, unobserved_s=10)), "unknown"),
         ({"max_loss": 20}, measure(loss=LOSS), "valid"),
         ({"max_loss": 19}, measure(loss=LOSS), "invalid"),
         ({"max_loss": "2s"}, measure(loss=LOSS), "valid"),
@@ -55,7 +66,7 @@ def test_the_worst_run_decides(limits, result, verdict):
 
 def test_a_longer_outage_of_another_run_does_not_hide_an_unfinished_one():
     finished = measure(writes=Outage(4, 4, (Period(1, 5),)))
-    assert check_limits(finished, measure(writes=UNFINISHED), max_outage=5).verdict == "unknown"
+    assert check_limits(finished, measure(writes=UNFINISHED), max_write_outage=5).verdict == "unknown"
 
 
 def test_an_unshown_hazard_fails_on_request_unless_it_is_allowed():

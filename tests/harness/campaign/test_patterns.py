@@ -11,8 +11,9 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import suite
-from chaos_harness.harness.campaign.ci.run import FAILED, NOT_RUN, UNKNOWN
+from chaos_harness.harness.campaign.ci.results import FAILED, UNKNOWN
 from chaos_harness.harness.campaign.ci.searches import run_search_of_test
+from chaos_harness.harness.campaign.decision import NOT_RUN
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.enumeration.repertoire import build_pattern_runs
 from chaos_harness.harness.campaign.explore.grammar import Repertoire

@@ -7,7 +7,7 @@ import pytest
 from pyarrow import parquet
 
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.campaign.expected_results import decide_runs
+from chaos_harness.harness.campaign.decision import Requirements, decide
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from chaos_harness.harness.campaign.sweep.cells import summarize_cells
 from chaos_harness.harness.campaign.sweep.folder import RunDirectoryPruner
@@ -92,6 +92,6 @@ def test_a_cell_decides_an_unproven_anomaly_as_a_test_does(tmp_path, expected, v
     table.add(RunCoordinates("r", "kill", 0), run)
     matrix = Matrix(name="m", nemeses=("kill",), rows=(Row(name="r", predict={"kill": expected}),), seeds=1)
     [cell] = summarize_cells(matrix, table.read_rows())
-    assert decide_runs([run], [expected]).verdict is verdict
+    assert decide([run], Requirements(expect=(expected,))).verdict is cell.verdict is verdict
     assert bool(cell.disagreements) == (verdict is Verdict.INVALID)
     assert cell.is_conclusive == (verdict is not Verdict.UNKNOWN)

@@ -9,11 +9,10 @@ import pytest
 from chaos_harness.harness.api.failures import IntentionalExit
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.ci.run import _decide_test_outcome
 from chaos_harness.harness.campaign.ci.suite import Test as SuiteTest
-from chaos_harness.harness.campaign.expect import parse_expected_anomalies
+from chaos_harness.harness.campaign.decision import decide
 from chaos_harness.harness.campaign.runs import summarize_run
-from chaos_harness.harness.campaign.tally import Tally, summarize_runs
+from chaos_harness.harness.campaign.tally import summarize_runs
 from chaos_harness.harness.run.execution.execute import execute_spec
 from tests.command_line import invoke
 
@@ -86,8 +85,7 @@ def test_node_that_does_not_start_on_an_erased_disk_is_not_blamed_but_keeps_a_se
     good = summarize_run(run(lambda incarnation: None, fault(), seed=1))
     assert "seed 0: " in summarize_runs([good, line]).reason
     test = SuiteTest(name="bag", system="toy-bag", workload="bag", allow_unknown=1)
-    nothing = parse_expected_anomalies(())
-    assert _decide_test_outcome(test, [good, line], Tally.from_runs([good, line]), nothing)[0] == "unknown"
+    assert decide([good, line], test.to_requirements()).verdict == "unknown"
 
 
 def test_port_conflict_is_not_blamed_on_the_server(run):

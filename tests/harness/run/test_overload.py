@@ -11,11 +11,11 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import convert_event_to_json_object
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import suite
-from chaos_harness.harness.campaign.ci.run import _decide_test_outcome
-from chaos_harness.harness.campaign.expect import parse_expected_anomalies
+from chaos_harness.harness.campaign.ci.results import OUTCOMES
+from chaos_harness.harness.campaign.decision import decide
 from chaos_harness.harness.campaign.expected_results import compute_exit_code
 from chaos_harness.harness.campaign.runs import summarize_run
-from chaos_harness.harness.campaign.tally import Summary, Tally
+from chaos_harness.harness.campaign.tally import Summary
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.health import fair_clock
 from chaos_harness.harness.run.stored import store
@@ -70,10 +70,7 @@ def test_an_expected_anomaly_does_not_hide_an_unproven_one(also, code, outcome):
     expected = (*(each.name for each in run.anomalies), *also)
     assert compute_exit_code(Summary(verdict=run.verdict, reason=None, runs=(run,)), expected) == code
     test = suite.Test(name="gate", expect=expected, seeds=1, nemesis="none")
-    assert (
-        _decide_test_outcome(test, [run], Tally.from_runs([run]), parse_expected_anomalies(expected))[0]
-        == outcome
-    )
+    assert OUTCOMES[decide([run], test.to_requirements()).verdict] == outcome
 
 
 @pytest.mark.parametrize(

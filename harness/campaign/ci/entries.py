@@ -1,0 +1,119 @@
+"""The interface of the entries of a suite, and the loop that runs them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, ClassVar, Self, TypeVar
+
+from ...api.errors import UserError
+from ..decision import NOT_RUN
+from ..engine import BUDGET_SPENT, Engine
+from .results import FAILED, SuiteTestResult, make_untested
+from .suite import Suite
+
+
+@dataclass
+class Session:
+    """What the entries of one `chaos ci` share."""
+
+    engine: Engine
+    """It has the budget, and knows whether the suite was interrupted or has failed."""
+    root: Path
+    jobs: int | None
+    quiet: bool
+    errors: list[UserError] = field(default_factory=list)
+    """The errors that end the command once the results are reported."""
+
+    def limit_seconds(self, wanted_s: float) -> float:
+        """Return the time for an entry that has a duration of its own."""
+        left_s = self.engine.budget.remaining_seconds
+        return wanted_s if left_s is None else min(wanted_s, left_s)
+
+
+class SuiteEntry(ABC):
+    """A part of a suite that runs as a whole, and reports one or more tests."""
+
+    name: str
+    """Empty if the entry consists of several tests."""
+    blames_input: ClassVar[bool] = True
+    """Whether a `UserError` while it runs ends the command with exit code 2, and not just as `unknown`."""
+    is_journaled: ClassVar[bool] = False
+    """True if it starts even without a budget, because it may have results to resume."""
+
+    @abstractmethod
+    def run(self, session: Session) -> Iterable[SuiteTestResult]:
+        """Run within the budget. After Ctrl-C, raise `KeyboardInterrupt` or set `engine.interrupted`."""
+
+    def list_names(self) -> Sequence[str]:
+        """Return the names of the tests that are `unknown` if the entry does not report them."""
+        return [self.name]
+
+
+class TableEntry(SuiteEntry):
+    """An entry with an array of tables of its own in the suite's file."""
+
+    key: ClassVar[str]
+    """The name of that array."""
+
+    @classmethod
+    @abstractmethod
+    def parse(cls, given: Mapping[str, Any], at: str, folder: Path) -> Self:
+        """Read one table. Raises `UserError` for a key that the entry does not declare, or a bad value."""
+
+
+T = TypeVar("T", bound=TableEntry)
+
+
+def load_entries(kind: type[T], suite: Suite, path: Path, names: set[str]) -> list[T]:
+    """Return the entries of one kind, and add their names to `names`. Raises `UserError` for bad input."""
+    entries = []
+    for number, given in enumerate(getattr(suite, kind.key)):
+        at = f"{kind.key}[{number}]"
+        try:
+            entries.append(entry := kind.parse(given, at, path.parent))
+        except UserError as error:
+            raise UserError(f"{path}: {error}") from None
+        if entry.name in names:
+            raise UserError(f"{path}: {at}: another test has the same name, '{entry.name}'")
+        names.add(entry.name)
+    return entries
+
+
+def run_entries(entries: Iterable[SuiteEntry], session: Session) -> Iterator[SuiteTestResult]:
+    """Yield a result for every test, whatever ends its entry."""
+    engine = session.engine
+    for entry in entries:
+        left = dict.fromkeys(entry.list_names())
+        reason = ""
+        try:
+            if entry.is_journaled or not engine.stop_reason:
+                for result in entry.run(session):
+                    left.pop(result.name, None)
+                    yield _record(result, engine)
+                continue
+        except KeyboardInterrupt:
+            engine.interrupted = True
+        except UserError as error:
+            # An entry that does not work must not cost the results of the others.
+            reason = str(error) if len(left) == 1 else f"{NOT_RUN}, because of an error"
+            if entry.blames_input:
+                session.errors.append(UserError(f"{entry.name}: {error}") if entry.name else error)
+        for name in left:
+            yield _record(make_untested(name, reason or _explain_not_run(engine)), engine)
+
+
+def _record(result: SuiteTestResult, engine: Engine) -> SuiteTestResult:
+    if result.outcome == FAILED:
+        engine.record_failure()
+    elif not result.runs and engine.budget.is_exhausted:
+        engine.record_omission()
+    return result
+
+
+def _explain_not_run(engine: Engine) -> str:
+    if engine.interrupted:
+        return "interrupted"
+    return f"{NOT_RUN}, because {'another test has failed' if engine.has_failed_fast else BUDGET_SPENT}"

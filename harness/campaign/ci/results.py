@@ -1,0 +1,116 @@
+"""The result of one test of a suite, which every kind of entry reports in the same form."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from ...api.formatting import shorten_path
+from ...api.hazards import UnshownHazard
+from ...api.results import Anomaly, Verdict
+from ...api.spec import Spec
+from ...run.checking.advice import AdviceEntry
+from ...run.checking.verdict import RunResult
+from ...run.stored import store
+from ...run.stored.repro import format_repro_command
+from ..expect import Expectation
+from ..runs import RunLine, group_anomalies_by_name, list_advice_of_series, list_findings
+
+PASSED = "passed"
+FAILED = "failed"
+UNKNOWN = "unknown"
+OUTCOMES = {Verdict.VALID: PASSED, Verdict.INVALID: FAILED, Verdict.UNKNOWN: UNKNOWN}
+
+
+class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
+    """A run with an anomaly that its test does not expect, or one that exceeds a limit."""
+
+    run: RunLine
+    repro: str
+    again: str
+    """A description of the result of rerunning the seed."""
+    deterministic: bool = True
+    """False if the same seed produced a different history in simulation."""
+    anomaly: Anomaly | None = None
+    """The most severe of the unexpected anomalies, with its timeline."""
+    report: str | None = None
+    """The path of the run's HTML report."""
+    unexpected: tuple[str, ...] = ()
+    """The names of the anomalies that fail the test, most severe first."""
+
+
+class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one test in a suite. `reason` is a sentence, and `found` counts the runs per anomaly."""
+
+    name: str
+    outcome: str
+    reason: str
+    asked: int
+    runs: int
+    found: dict[str, int]
+    failures: tuple[FailedRun, ...]
+    seconds: float
+    notes: tuple[str, ...] = ()
+    unrecovered: str | None = None
+    """The directory of an inconclusive run in which the system did not recover."""
+    advice: tuple[AdviceEntry, ...] = ()
+    """The distinct advice for the unexpected anomalies of all runs, and then the remarks."""
+    not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the settings permit, but that no run showed."""
+    details: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The lines that describe the findings of an adapter's search."""
+    accept: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The value of `accept` that covers those findings too."""
+
+    @property
+    def verdict(self) -> Verdict:
+        return next(verdict for verdict, outcome in OUTCOMES.items() if outcome == self.outcome)
+
+
+def make_untested(name: str, reason: str, asked: int = 0) -> SuiteTestResult:
+    return SuiteTestResult(
+        name=name, outcome=UNKNOWN, reason=reason, asked=asked, runs=0, found={}, failures=(), seconds=0.0
+    )
+
+
+def add_details(failure: FailedRun, expected: Expectation) -> FailedRun:
+    """Return the failure with the anomaly and the report that its run directory holds."""
+    unexpected = expected.list_unexpected(failure.run.anomalies)
+    failure = msgspec.structs.replace(failure, unexpected=tuple(unexpected))
+    if failure.run.dir is None:
+        return failure
+    folder = Path(failure.run.dir)
+    try:
+        anomalies = store.read_result(folder, RunResult).anomalies
+    except (OSError, msgspec.MsgspecError):
+        return failure
+    worst = (each for each in anomalies if each.name in unexpected[:1])
+    report = folder / "report.html"
+    return msgspec.structs.replace(
+        failure,
+        anomaly=next(
+            (each for each in worst if expected.list_unexpected(group_anomalies_by_name([each]))), None
+        ),
+        report=shorten_path(report) if report.exists() else None,
+    )
+
+
+def select_advice(runs: Sequence[RunLine], expected: Expectation) -> tuple[AdviceEntry, ...]:
+    """Return the advice of a test's runs, without that for the anomalies which the test expects."""
+    unexpected = set(expected.list_unexpected(list_findings(runs)))
+    return tuple(
+        entry
+        for entry in list_advice_of_series(runs)
+        if not entry.anomalies or unexpected.intersection(entry.anomalies)
+    )
+
+
+def format_repro(spec: Spec, run: RunLine, schedule_file: str = "") -> str:
+    """Return the command that reproduces a run. The command uses the user's schedule file if there is one,
+    and otherwise the copy in the run directory.
+    """
+    return format_repro_command(
+        spec, schedule_file=schedule_file or shorten_path(f"{run.dir}/{store.SCHEDULE}")
+    )

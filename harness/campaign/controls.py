@@ -1,0 +1,25 @@
+"""The control runs on which the decision of a series depends.
+
+An expected anomaly excuses the others that are blamed on its setting. So before a worker summarizes a
+simulated run, it repeats the run with that setting's safe value. An anomaly that recurs loses its excuse.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from ..run.reruns.setting_ablation import verify_suspects
+from ..run.stored.outcome import Outcome
+from .process_pool import After
+
+
+def check_blame(outcome: Outcome, then: After | None = None) -> tuple[str, ...]:
+    """Make the control runs of a stored run, and then call the hook `then`."""
+    verify_suspects(outcome)
+    return then(outcome) if then else ()
+
+
+def with_controls(after: After | None) -> After:
+    """Return a hook that makes the control runs before it calls `after`."""
+    # Dask passes a hook by its name, which a partial function lacks.
+    return check_blame if after is None else partial(check_blame, then=after)

@@ -1,0 +1,234 @@
+"""The decision of a series of runs, which every command, pytest and the Python API share.
+
+A series fails if a requirement is disproved, passes if all are proved, and is `unknown` otherwise. The front
+ends differ only in their `Requirements`, which docs/guides/verdicts.md lists.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from ..api.formatting import format_count
+from ..api.results import Verdict
+from ..run.checking.overload import describe_unproven
+from .coverage import Coverage
+from .exit_codes import INVALID, UNKNOWN, VALID
+from .expect import Comparison, Expectation, format_as_key, parse_expected_anomalies
+from .limits import Limit, LimitCheck, check_limits
+from .runs import RunLine, describe_unrecovered_run, list_findings, list_unshown_hazards
+from .tally import Summary, Tally, merge_verdicts
+
+EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
+NOT_RUN = "not run"
+
+
+class Requirements(msgspec.Struct, frozen=True, kw_only=True):
+    """What the runs of a series must show. The defaults require only valid runs."""
+
+    expect: tuple[str, ...] | None = ()
+    """The expected anomalies. None asks only whether any occur, so that finding one passes."""
+    corollaries: Mapping[str, Sequence[str]] = {}
+    """For an expected anomaly, the others that may accompany it."""
+    coverage: Coverage = Coverage()
+    limits: Sequence[Limit] = ()
+    fail_on_not_shown: bool = False
+    seeds: int = 1
+    """The number of runs that were asked for. If a budget allowed fewer, those decide."""
+    allow_unknown: int = 0
+    """The number of runs that may be `unknown`. Unless that is all seeds, one run must have a verdict."""
+    allow_unproven: bool = True
+    """Whether that includes runs in which only an overload excuses an anomaly, if none is expected."""
+    allow_unrecovered: bool = False
+    """Whether that includes runs in which the system did not recover."""
+
+
+def require_no_recurrence(
+    expect: Iterable[str], seeds: int = 1, *, allow_unrecovered: bool = False
+) -> Requirements:
+    """Return the requirements of a replayed failure, which may be too small to be `valid` once fixed."""
+    return Requirements(
+        expect=tuple(expect),
+        seeds=seeds,
+        allow_unknown=seeds,
+        allow_unproven=False,
+        allow_unrecovered=allow_unrecovered,
+    )
+
+
+class Objection(NamedTuple):
+    """One reason why a series does not pass."""
+
+    kind: Literal["unexpected", "missing", "unproven", "inconclusive", "unrecovered", "unreached"]
+    verdict: Verdict
+    reason: str
+
+
+class Decision(msgspec.Struct, frozen=True, kw_only=True):
+    """The verdict of a series, with its reason as a sentence."""
+
+    verdict: Verdict
+    reason: str
+    objections: tuple[Objection, ...]
+    """The objections besides `limits`, the most important first."""
+    limits: LimitCheck
+    expected: Expectation
+    """The expectation, with the settings on which the runs blame its anomalies."""
+    comparison: Comparison
+
+    @property
+    def exit_code(self) -> int:
+        return EXIT_CODES[self.verdict]
+
+    def apply_to(self, summary: Summary) -> Summary:
+        """Return the summary of the runs, which is not `valid` unless the evidence is complete."""
+        reason = self.get_reason("inconclusive", "unreached")
+        if reason is None or summary.verdict is not Verdict.VALID:
+            return summary
+        return msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=reason)
+
+    def get_reason(self, *kinds: str) -> str | None:
+        """Return the reason of the first objection that has one of these kinds."""
+        return next((each.reason for each in self.objections if each.kind in kinds), None)
+
+
+def decide(
+    runs: Sequence[RunLine], required: Requirements, *, doubts: Iterable[str] = (), scope: str = ""
+) -> Decision:
+    """Decide whether the runs meet the requirements.
+
+    `doubts` are sentences about evidence that is missing for another reason than the budget, such as an
+    interrupt. If the runs only stand for what was tested, `scope` describes that, as in "within 9 branches".
+    """
+    expected = resolve_expectation(required.expect or (), runs)
+    findings = list_findings(runs)
+    gaps = [*_find_gaps(runs, required), *(Objection("inconclusive", Verdict.UNKNOWN, d) for d in doubts)]
+    has_verdict = any(run.verdict is not Verdict.UNKNOWN for run in runs)
+    unproven = {name for run in runs for name in run.unproven or ()}
+    comparison = expected.compare(
+        expected.list_names(findings) if required.expect is not None else (),
+        unproven=unproven if required.expect or not required.allow_unproven else (),
+        corollaries=required.corollaries,
+        has_ended_early=len(runs) < required.seeds or bool(gaps) or not has_verdict,
+    )
+    objections = [*_find_mismatches(runs, expected, comparison, scope), *gaps]
+    # A required anomaly proves that the faults had an effect, which is all that their own situations do.
+    wanted = required.coverage.list_required(0 if expected.must else len(runs))
+    if never := Tally.from_runs(runs).unreached_requirements(wanted):
+        subject = "the search" if scope else format_count(len(runs), "run")
+        reason = f"{subject} never reached {', '.join(wanted[name] for name in never)}"
+        objections.append(Objection("unreached", Verdict.UNKNOWN, reason))
+    if not runs:
+        objections = [Objection("inconclusive", Verdict.UNKNOWN, NOT_RUN)]
+    elif required.expect is None and findings:
+        objections = []
+    # An expected anomaly that may be missing only for lack of evidence comes after that lack.
+    objections.sort(key=lambda each: (each.verdict is Verdict.UNKNOWN, each.kind == "missing"))
+    limits = check_limits(runs, required.limits, expected if required.fail_on_not_shown else None)
+    own = merge_verdicts(each.verdict for each in objections)
+    reasons = [objections[0].reason if objections else _describe_pass(runs, expected, scope)]
+    if runs and limits.reason:
+        reasons.insert(bool(limits) or own is Verdict.INVALID, limits.reason)
+    return Decision(
+        verdict=merge_verdicts([own, limits.verdict]),
+        reason="; ".join(reasons),
+        objections=tuple(objections),
+        limits=limits,
+        expected=expected,
+        comparison=comparison,
+    )
+
+
+def resolve_expectation(expect: Sequence[str], runs: Sequence[RunLine]) -> Expectation:
+    """Return the values of `--expect`, with the settings on which the runs blame these anomalies."""
+    return parse_expected_anomalies(expect).with_causes(list_findings(runs), list_unshown_hazards(runs))
+
+
+def is_failure(run: RunLine, expected: Expectation) -> bool:
+    """Return True if the run is invalid for a reason that is not expected."""
+    if not run.anomalies:
+        return run.verdict is Verdict.INVALID
+    return bool(expected.list_unexpected(run.anomalies))
+
+
+class FailureWatch:
+    """Recognizes the failures of a series before it ends, given the blame in the runs so far."""
+
+    def __init__(self, required: Requirements) -> None:
+        self._required = required
+        self._expected = parse_expected_anomalies(required.expect or ())
+
+    def has_failed(self, run: RunLine) -> bool:
+        if run.impact and any(limit.is_exceeded(run.impact) for limit in self._required.limits):
+            return True
+        expected = self._expected = self._expected.with_causes(run.anomalies, run.not_shown or ())
+        # The anomaly that a corollary follows from may show in a later run.
+        implied = (n for a in expected.allowed_anomaly_names for n in self._required.corollaries.get(a, ()))
+        widened = msgspec.structs.replace(expected, may=(*expected.may, *implied))
+        return self._required.expect is not None and is_failure(run, widened)
+
+
+def _find_gaps(runs: Sequence[RunLine], required: Requirements) -> Iterator[Objection]:
+    """Yield an objection for each kind of run that could hide an anomaly."""
+    if any(run.interrupted for run in runs):
+        yield Objection("inconclusive", Verdict.UNKNOWN, "a run was interrupted")
+    unknown = [run for run in runs if run.verdict is Verdict.UNKNOWN]
+    allowed = required.allow_unknown
+    is_too_many = len(unknown) > allowed
+    if unknown and (is_too_many or (len(unknown) == len(runs) and allowed < required.seeds)):
+        note = f" ({allowed} allowed)" if allowed and is_too_many and len(unknown) < len(runs) else ""
+        reason = f"{len(unknown)} of {len(runs)} runs were inconclusive{note}: {unknown[0].reason}"
+        yield Objection("inconclusive", Verdict.UNKNOWN, reason)
+    if not required.allow_unrecovered and (run := next((run for run in runs if run.unrecovered), None)):
+        reason = describe_unrecovered_run(f"with seed {run.seed}", run.reason)
+        yield Objection("unrecovered", Verdict.UNKNOWN, reason)
+
+
+def _find_mismatches(
+    runs: Sequence[RunLine], expected: Expectation, comparison: Comparison, scope: str
+) -> Iterator[Objection]:
+    """Yield an objection for each difference between the anomalies and the expectation."""
+    findings = list_findings(runs)
+    if names := [name for name in expected.list_names(findings) if name in comparison.unexpected]:
+        failed = sum(is_failure(run, expected) for run in runs)
+        reason = f"{', '.join(names)} {scope or f'in {failed} of {len(runs)} runs'}"
+        if expected.allowed_anomaly_names:
+            nearest = format_as_key(expected.widen(findings))
+            reason = f"unexpected {reason}; if that is acceptable, use {nearest}"
+        yield Objection("unexpected", Verdict.INVALID, reason)
+    if run := next((run for run in runs if run.verdict is Verdict.INVALID and not run.anomalies), None):
+        yield Objection("unexpected", Verdict.INVALID, f"seed {run.seed} is invalid: {run.reason}")
+    if comparison.unproven:
+        yield Objection("unproven", Verdict.UNKNOWN, describe_unproven(comparison.unproven))
+    elif comparison.missing:
+        where = scope or f"in {format_count(len(runs), 'run')}"
+        reason = f"these expected anomalies were not found {where}: {', '.join(comparison.missing)}"
+        yield Objection("missing", comparison.verdict, reason)
+    confirmed = [_drop_unconfirmed_blame(run) for run in runs]
+    strict = msgspec.structs.replace(expected, unsafe=frozenset())
+    strict = strict.with_causes(list_findings(confirmed), list_unshown_hazards(runs))
+    doubtful = set(strict.list_unexpected(list_findings(confirmed))) - set(expected.list_unexpected(findings))
+    for name in sorted(doubtful):
+        reason = (
+            f"{name} may have another cause than the expected anomalies, because a run with the safe setting "
+            f"was inconclusive: expect 'may {name}' to allow it anyway"
+        )
+        yield Objection("unproven", Verdict.UNKNOWN, reason)
+
+
+def _drop_unconfirmed_blame(run: RunLine) -> RunLine:
+    findings = (
+        msgspec.structs.replace(each, settings=()) if each.name in (run.unconfirmed or ()) else each
+        for each in run.anomalies
+    )
+    return msgspec.structs.replace(run, anomalies=tuple(findings))
+
+
+def _describe_pass(runs: Sequence[RunLine], expected: Expectation, scope: str) -> str:
+    if findings := list_findings(runs):
+        return f"found as expected: {expected.describe_found(findings)}"
+    unknown = sum(run.verdict is Verdict.UNKNOWN for run in runs)
+    reason = f"no anomaly {scope or 'in ' + format_count(len(runs) - unknown, 'run')}"
+    return f"{reason}; {unknown} inconclusive, which is allowed" if unknown else reason

@@ -1,0 +1,86 @@
+"""`chaos ci --record`: shrinks the failures of a suite, and adds them to the regression corpus."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from ..api import registry
+from ..api.spec import Spec
+from ..campaign.ci import corpus, suite
+from ..campaign.ci.results import SuiteTestResult
+from ..campaign.engine import Budget
+from ..campaign.process_pool import ProcessPool
+from ..campaign.runs import RunLine
+from ..campaign.shrink.case import Case, count_operations, replace_spec_fields
+from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search
+from ..run.planning.plan import resolve_plan
+from ..run.stored import store
+from ..run.stored.build_id import hash_build
+from .progress import Progress
+from .unused_options import print_warning
+
+SHRINK_S = 60.0
+
+
+def record_failures(
+    folder: Path,
+    budget: Budget,
+    max_cores: int | None,
+    tests: tuple[suite.Test, ...],
+    answers: list[SuiteTestResult],
+    progress: Progress,
+    as_json: bool,
+) -> None:
+    by_name = {test.name: test for test in tests}
+    for answer in answers:
+        test = by_name.get(answer.name)
+        if test is None or not answer.failures or not answer.failures[0].unexpected:
+            continue
+        if not registry.is_simulated(test.backend):
+            print_warning(
+                f"test '{test.name}': --record has no effect with on = \"{test.backend}\": "
+                "use `chaos shrink` to export the failure as a pytest file"
+            )
+            continue
+        failed = answer.failures[0].run
+        found = next(each for each in failed.anomalies if each.name in answer.failures[0].unexpected)
+        spec = test.to_run_spec(failed.seed)
+        failing = spec if test.explore is None else _read_spec_of_stored_run(failed)
+        plan = resolve_plan(failing)
+        case = Case(
+            replace_spec_fields(
+                plan.spec, schedule=plan.schedule, nemesis="none", settings={**failing.settings, **plan.drawn}
+            ),
+            count_operations(failed),
+        )
+        seconds = SHRINK_S if budget.remaining_seconds is None else min(SHRINK_S, budget.remaining_seconds)
+        if seconds <= 0:
+            click.echo(
+                f"chaos: {answer.name}: the failure was not recorded, because the time budget is spent: "
+                "run `chaos ci --record` with a larger --budget",
+                err=True,
+            )
+            continue
+        progress.draw_progress_line(f"shrinking {answer.name}")
+        with ProcessPool(max_cores, RUNS_PER_PROCESS, of_command=True) as cores:
+            shrunk = Search(cores, found.name, Budget(seconds, DEFAULT_MAX_RUNS)).run(case)
+        entry = corpus.Entry(
+            anomaly=found.name,
+            test=answer.name,
+            summary=found.summary,
+            spec=shrunk.case.spec,
+            asked=spec,
+            build=hash_build(),
+        )
+        path = corpus.write_corpus_entry(folder, entry)
+        progress.clear()
+        if not as_json:
+            click.echo(f"recorded {path}: {shrunk.final_size}")
+
+
+def _read_spec_of_stored_run(finished: RunLine) -> Spec:
+    assert finished.dir is not None
+    folder = Path(finished.dir)
+    return replace_spec_fields(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
