@@ -168,6 +168,8 @@ class FaultSpan(msgspec.Struct, frozen=True, omit_defaults=True):
     """Those of the requests that began during the fault."""
     lost: Bounds | None = None
     """The acknowledged writes that this fault lost."""
+    has_own_faults: bool = False
+    """True if the workload also crashed, stalled or removed a client when the output stopped."""
 
 
 class Impact(msgspec.Struct, frozen=True, kw_only=True):

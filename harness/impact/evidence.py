@@ -40,7 +40,7 @@ def collect_evidence(
         why = f"the probes were off (--set {PROBE_INTERVAL.name}={PROBE_INTERVAL.default} turns them on)"
         evidence = Evidence(span, {}, (), dict.fromkeys(("writes", "reads"), why))
     samples = [*sample_requests(requests), *evidence.samples]
-    backlogs = dict(evidence.backlogs)
+    backlogs, unmeasured = dict(evidence.backlogs), dict(evidence.unmeasured)
     if backlog is not None:
         samples.insert(0, Samples(END_TO_END, (wait for wait in backlog.waits if wait.start < span.end)))
         if not workload.slow_consumers:
@@ -48,8 +48,13 @@ def collect_evidence(
                 (fault.span.start for fault in list_faults(history, span.end)), default=span.end
             )
             backlogs["output"] = backlog._replace(waits=omit_start_up(backlog.waits, first_fault))
+            if context.probing is None:
+                unmeasured.pop("reads", None)
+            elif workload.result_topics:
+                commits = list(outputs.list_commits(history, context.probing.results))
+                backlogs["commits"] = Backlog(commits, span, is_output=True)
     whole = Span(min(span.start, evidence.span.start), max(span.end, evidence.span.end))
-    return Evidence(whole, backlogs, samples, evidence.unmeasured)
+    return Evidence(whole, backlogs, samples, unmeasured)
 
 
 def get_main_phase(history: History, context: CheckContext) -> Span:
@@ -75,9 +80,7 @@ def _follow_inputs(history: History, context: CheckContext, workload: Workload, 
             visible.setdefault(workload.find_input(value), time)
     elif OUTPUT_CAPABILITIES.isdisjoint(workload.requires) and not workload.slow_consumers:
         return None
-    turns = outputs.list_turns(
-        history, get_kinds(context), _find_absences(history, context), context.concurrency
-    )
+    turns = outputs.list_turns(history, get_kinds(context), _find_absences(history, context))
     waits = outputs.list_waits(history, turns, visible)
     if not waits or (visible is None and not any(turn.operation.start < span.end for turn in turns)):
         return None
@@ -86,11 +89,9 @@ def _follow_inputs(history: History, context: CheckContext, workload: Workload, 
     return Backlog(waits, span, pauses, is_output=True)
 
 
-def _find_absences(history: History, context: CheckContext) -> dict[int, Spans]:
+def _find_absences(history: History, context: CheckContext) -> list[Spans]:
     faults = find_fault_intervals(history)
-    return {
-        slot: Spans(
-            (each.earliest_start, each.end or history.end_ns) for each in faults if host in each.targets
-        )
-        for slot, host in enumerate(make_client_host_names(context.concurrency))
-    }
+    return [
+        Spans((each.earliest_start, each.end or history.end_ns) for each in faults if host in each.targets)
+        for host in make_client_host_names(context.concurrency)
+    ]

@@ -38,8 +38,8 @@ class Gap(NamedTuple):
     """The part that was one."""
     is_unfinished: bool
     is_output: bool
-    units: int
-    """The number of units that have work of this kind."""
+    peers: frozenset[str]
+    """All units that have work of this kind."""
 
 
 def find_gaps(backlog: Backlog) -> list[Gap]:
@@ -48,9 +48,9 @@ def find_gaps(backlog: Backlog) -> list[Gap]:
     for wait in sorted(backlog.waits, key=attrgetter("start")):
         if wait.start < backlog.span.end:
             units.setdefault(wait.unit, []).append(wait)
-    pauses = _Pauses(backlog.pauses)
+    pauses, peers = _Pauses(backlog.pauses), frozenset(units)
     return [
-        Gap(unit, possible, proven, possible.end == backlog.span.end, backlog.is_output, len(units))
+        Gap(unit, possible, proven, possible.end == backlog.span.end, backlog.is_output, peers)
         for unit, waits in units.items()
         for possible, proven in _find_gaps(waits, backlog, pauses)
     ]
@@ -127,13 +127,13 @@ def summarize(gaps: Sequence[Gap], heals: Sequence[int] = ()) -> Outage:
 
 def _describe(span: Span, gaps: list[Gap], heals: Sequence[int]) -> Period:
     longest = max(gaps, key=lambda gap: _measure(gap.proven or gap.possible))
-    start, end = longest.possible
+    start, end = longest.proven or longest.possible
     is_unfinished = any(gap.is_unfinished for gap in gaps)
-    is_healed = bisect_right(heals, start + MIN_OUTAGE) < bisect_right(heals, end)
+    is_healed = bisect_right(heals, start + MIN_OUTAGE // 2) < bisect_right(heals, end)
     return Period(
         to_seconds(span.start),
         to_seconds(span.end),
-        partial=len({gap.unit for gap in gaps if gap.is_output == longest.is_output}) < longest.units,
+        partial=not longest.peers <= {gap.unit for gap in gaps},
         unfinished=is_unfinished,
         until_healed=is_healed and not is_unfinished,
         is_output=longest.is_output,

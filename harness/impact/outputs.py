@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from ..api.history.history import History
-from ..api.history.ops import Op, Operation, Process
+from ..api.history.ops import Op, Operation
 from ..api.probes import Wait
 from .spans import Span, Spans
-from .traffic import POLL, get_partition, is_transfer
+from .traffic import PLAIN_PLANS, POLL, get_partition, is_transfer
 
 
 class Turn(NamedTuple):
@@ -17,24 +18,37 @@ class Turn(NamedTuple):
 
     operation: Operation
     pause: Span | None
-    """The time for which the workload held the consumer back before it, to keep its rate."""
+    """The time after it for which the workload held the consumer back, to keep its rate."""
+    paused: int
+    """The length of that pause before it."""
 
 
-def list_turns(
-    history: History, kinds: Mapping[str, str], absences: Mapping[int, Spans], slots: int
-) -> list[Turn]:
+def list_turns(history: History, kinds: Mapping[str, str], absences: Sequence[Spans]) -> list[Turn]:
     """Return the turns of all consumers. `absences` has the faults that struck the client of each slot."""
-    turns = []
-    idle_since: dict[Process, int] = {}
+    slots: dict[int, list[Operation]] = {}
     for operation in history.operations:
-        invoke, done = operation.invoke, operation.completion
-        if kinds.get(invoke.f) == POLL or (invoke.f == "transfer" and is_transfer((done or invoke).value)):
-            pause = Span(idle_since[invoke.process], invoke.time) if invoke.process in idle_since else None
-            struck = absences.get(invoke.process % slots) if isinstance(invoke.process, int) else None
-            turns.append(Turn(operation, None if pause and struck and struck.overlaps(*pause) else pause))
-        if done is not None:
-            idle_since[invoke.process] = done.time
+        if isinstance(operation.process, int):
+            slots.setdefault(operation.process % len(absences), []).append(operation)
+    turns = []
+    for slot, operations in slots.items():
+        paused = 0
+        for operation, following in zip_longest(operations, operations[1:]):
+            pause = _find_pause(operation, following, history.end_ns)
+            pause = None if pause and absences[slot].overlaps(*pause) else pause
+            if kinds.get(operation.f) == POLL or operation.f == "transfer":
+                turns.append(Turn(operation, pause, paused))
+            paused = pause.end - pause.start if pause else 0
     return turns
+
+
+def _find_pause(operation: Operation, following: Operation | None, end: int) -> Span | None:
+    """Return the time until a client's next operation, unless the client has ended."""
+    if operation.end is None:
+        return None
+    if following is not None:
+        return Span(operation.end, following.start) if following.process == operation.process else None
+    is_alive = operation.outcome == "ok" and operation.invoke.extra.get("plan") in PLAIN_PLANS
+    return Span(operation.end, end) if is_alive else None
 
 
 def list_waits(history: History, turns: Iterable[Turn], visible: Mapping[str, int] | None) -> list[Wait]:
@@ -45,12 +59,12 @@ def list_waits(history: History, turns: Iterable[Turn], visible: Mapping[str, in
     """
     receipts: dict[str, dict[str, tuple[int, int]]] = {}
     takes_batches = True
-    for operation, pause in turns:
+    for operation, _, paused in turns:
         if (done := operation.completion) is None or done.type != "ok":
             continue
         takes_batches &= not isinstance(done.value, str)
         received = receipts.setdefault("" if visible is not None else str(done.extra.get("group", "")), {})
-        receipt = done.time, pause.end - pause.start if pause else 0
+        receipt = done.time, paused
         if visible is None or is_transfer(done.value):
             for value in _list_values(done.value["inputs"] if is_transfer(done.value) else done.value):
                 received[value] = min(receipt, received.get(value, receipt))
@@ -63,6 +77,18 @@ def list_waits(history: History, turns: Iterable[Turn], visible: Mapping[str, in
             unit = f"{group} {partition}".strip() if takes_batches else group
             waits.append(Wait(unit, min(acknowledged, done_at or acknowledged), done_at, sent, paused))
     return waits
+
+
+def list_commits(history: History, visible: Mapping[str, int]) -> Iterator[Wait]:
+    """Yield the wait of each output of a pipeline, from its commit until an observer saw it.
+
+    One partition of the output can be blocked while every partition of the input has results in the others.
+    """
+    for done in history.ops:
+        if done.type == "ok" and is_transfer(done.value):
+            for partition, _, value in done.value.get("outputs", ()):
+                seen = visible.get(value)
+                yield Wait(partition, min(done.time, seen or done.time), seen)
 
 
 def _list_inputs(history: History) -> Iterator[tuple[str, str, int, int]]:

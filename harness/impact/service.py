@@ -35,7 +35,7 @@ class Evidence(NamedTuple):
 
     span: Span
     backlogs: Mapping[str, Backlog]
-    """The work under `writes`, `reads` and `output`, as far as there is any."""
+    """The work under `writes` and `reads`, and any outputs, as far as there are any."""
     samples: Sequence[Samples]
     unmeasured: Mapping[str, str]
 
@@ -45,10 +45,14 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
     span = evidence.span
     faults = list_faults(history, span.end)
     heals = sorted(fault.heal for fault in faults if fault.heal is not None)
-    gaps = {name: _Gaps(find_gaps(backlog)) for name, backlog in evidence.backlogs.items()}
+    found: dict[str, list[Gap]] = {}
+    for name, backlog in evidence.backlogs.items():
+        found.setdefault("output" if backlog.is_output else name, []).extend(find_gaps(backlog))
+    gaps = {name: _Gaps(each) for name, each in found.items()}
+    own_faults = _find_own_faults(history) if found.get("output") else Spans()
     reaches = Spans((start - MIN_OUTAGE, end + SETTLING) for _, (start, end), _ in faults)
     everything = [gap for each in gaps.values() for gap in each.all]
-    provoked = [gap.possible for gap in everything if _begins_in(gap, reaches)]
+    provoked = [gap.proven or gap.possible for gap in everything if _begins_in(gap, reaches)]
     others = {name: [g for g in each.all if not _begins_in(g, reaches)] for name, each in gaps.items()}
     disturbed = Spans((start, end + SETTLING) for start, end in (*(each.span for each in faults), *provoked))
     latencies = tuple(filter(None, (each.measure_outside(disturbed, span) for each in evidence.samples)))
@@ -59,10 +63,10 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
     return Impact(
         start_s=to_seconds(span.start),
         end_s=to_seconds(span.end),
-        faults=tuple(_measure_fault(fault, gaps, evidence.samples) for fault in faults),
+        faults=tuple(_measure_fault(fault, gaps, evidence.samples, own_faults) for fault in faults),
         writes=summarize(gaps["writes"].all, heals) if "writes" in gaps else None,
         reads=None if "reads" in unmeasured else summarize(read_gaps, heals),
-        unprovoked=tuple(_list_unprovoked(others, history)),
+        unprovoked=tuple(_list_unprovoked(others, own_faults)),
         latencies=latencies,
         unmeasured=unmeasured,
     )
@@ -154,25 +158,36 @@ class _Gaps:
         gaps = (
             gap if _get_start(gap) >= start - MIN_OUTAGE else clip(gap, start)
             for gap in self.select(Span(start, end + SETTLING))
+            if _get_start(gap) < end + SETTLING
         )
         return summarize([gap for gap in gaps if gap], () if fault.heal is None else (fault.heal,))
 
 
 def _begins_in(gap: Gap, spans: Spans) -> bool:
-    return spans.overlaps(gap.possible.start, _get_start(gap))
+    return spans.overlaps(_get_start(gap), _get_start(gap))
 
 
 def _get_start(gap: Gap) -> int:
     return (gap.proven or gap.possible).start
 
 
-def _measure_fault(fault: Fault, gaps: Mapping[str, _Gaps], samples: Iterable[Samples]) -> FaultSpan:
-    outages = {name: each.measure_fault(fault) for name, each in gaps.items()}
-    latencies = tuple(filter(None, (each.measure_during(fault.span) for each in samples)))
-    return replace(_describe(fault.span, fault.label, outages), latencies=latencies)
+def _measure_fault(
+    fault: Fault, gaps: Mapping[str, _Gaps], samples: Iterable[Samples], own_faults: Spans
+) -> FaultSpan:
+    row = _describe(fault.span, fault.label, {name: each.measure_fault(fault) for name, each in gaps.items()})
+    stalls = (
+        (Span(int(p.start_s * SECOND), int(p.end_s * SECOND)) for p in row.output.periods)
+        if row.output
+        else ()
+    )
+    return replace(
+        row,
+        latencies=tuple(filter(None, (each.measure_during(fault.span) for each in samples))),
+        has_own_faults=any(own_faults.overlaps(start - SETTLING, end) for start, end in stalls),
+    )
 
 
-def _list_unprovoked(gaps: Mapping[str, Sequence[Gap]], history: History) -> Iterator[FaultSpan]:
+def _list_unprovoked(gaps: Mapping[str, Sequence[Gap]], own_faults: Spans) -> Iterator[FaultSpan]:
     """Yield a row for each time of outages that began without a fault."""
     spans = Spans(gap.proven for each in gaps.values() for gap in each if gap.proven)
     rows: list[dict[str, list[Gap]]] = [{name: [] for name in gaps} for _ in spans]
@@ -180,7 +195,6 @@ def _list_unprovoked(gaps: Mapping[str, Sequence[Gap]], history: History) -> Ite
         for gap in each:
             if gap.proven:
                 rows[spans.count_ended(gap.proven.start)][name].append(gap)
-    own_faults = _find_own_faults(history) if spans else Spans()
     for span, row in zip(spans, rows, strict=True):
         # The workload's own faults cannot stop the probes.
         has_stopped_probes = bool(row.get("writes") or row.get("reads"))
@@ -198,4 +212,5 @@ def _find_own_faults(history: History) -> Spans:
         (each.start, each.end or history.end_ns)
         for each in history.operations
         if each.invoke.extra.get("plan") not in (*PLAIN_PLANS, "abort", "drain")
+        or "hold_ms" in each.invoke.extra
     )

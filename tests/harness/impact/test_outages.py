@@ -1,0 +1,268 @@
+"""Outages and latency of generated work, and of an ideal server whose downtime is known."""
+
+import random
+
+import naive_outages as naive
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from chaos_harness.checkers.availability import AvailabilityChecker
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.history.ops import Op
+from chaos_harness.harness.api.probes import Probing, Wait
+from chaos_harness.harness.impact.evidence import collect_evidence
+from chaos_harness.harness.impact.latency import Samples
+from chaos_harness.harness.impact.outages import Backlog, find_gaps, summarize
+from chaos_harness.harness.impact.service import OWN_FAULT, measure_service
+from chaos_harness.harness.impact.spans import Span
+from chaos_harness.harness.run.checking.tested import measure_achieved_operation_rate
+from tests.seeds import examples
+
+MS, END = 1_000_000, 30
+ticks = st.integers(0, 80).map(lambda count: count * 100)
+generated_work = st.lists(
+    st.tuples(st.sampled_from("ab"), ticks, st.none() | ticks).map(
+        lambda each: (each[0], each[1], None if each[2] is None else each[1] + each[2] // 200 * 100)
+    ),
+    min_size=1,
+    max_size=25,
+).filter(lambda work: all(start < 8000 for _, start, _ in work))
+
+
+def ns(seconds):
+    return None if seconds is None else round(seconds * 1e9)
+
+
+def to_waits(work):
+    return [Wait(unit, start * MS, done if done is None else done * MS) for unit, start, done in work]
+
+
+@examples(400)
+@given(generated_work, st.booleans())
+def test_outage_agrees_with_its_definition(work, is_output):
+    outage = summarize(find_gaps(Backlog(to_waits(work), Span(0, 8000 * MS), is_output=is_output)))
+    longest = max(naive.list_outages(work, 0, 8000, tick=100), default=0)
+    low, high = outage.bounds
+    assert low * 1000 == pytest.approx(longest)
+    if high is not None:
+        assert high * 1000 == pytest.approx(
+            longest if is_output else naive.find_longest_silence(work, 0, 8000)
+        )
+
+
+@examples(200)
+@given(generated_work)
+def test_latency_agrees_with_its_definition(work):
+    latency = Samples("write", to_waits(work)).measure_during(Span(0, 8000 * MS))
+    if len(work) < 5 or all(done is None for _, _, done in work):
+        assert latency is None
+    else:
+        found = latency.median_ms, latency.p99_ms, latency.failed_share
+        assert found == pytest.approx(naive.summarize(work), abs=1e-4)
+
+
+def call(process, f, start, end, outcome="ok", *, key=None, value=None, **extra):
+    fields = {"process": process, "f": f, "key": key, "value": value, "extra": extra}
+    return [(start, {**fields, "type": "invoke"}), (end, {**fields, "type": outcome})]
+
+
+def build(events=(), faults=((10, 20),), target="n1"):
+    events = [*call(3, "idle", 0, END), *events]
+    for number, (start, end) in enumerate(faults):
+        value = {"fault": number, "targets": [target], "verified": True}
+        events += call("nemesis", "kill", start, start, value=value)
+        events += call("nemesis", "restart", end, end, value=value) if end else ()
+    events.sort(key=lambda event: event[0])
+    return History(Op(index=n, time=ns(time), **fields) for n, (time, fields) in enumerate(events))
+
+
+def probe(respond=lambda now, unit: now + 0.002, units="a", **fields):
+    """Probe twice a second. `respond` returns the time of the success, or None."""
+    waits = [Wait(unit, ns(n / 2), ns(respond(n / 2, unit))) for n in range(2 * END) for unit in units]
+    return Probing(0, ns(END), waits, waits, **fields)
+
+
+def measure(probing, history=None, workload="produce", interval=500):
+    config = {"probe.interval.ms": interval}
+    context = CheckContext(
+        workload=workload, config=config, probing=probing, main_end_ns=ns(END), concurrency=4
+    )
+    history = history or build()
+    return measure_service(history, collect_evidence(history, context, registry.load("workloads", workload)))
+
+
+def down(start, end, *, blocks=True, only=None):
+    def respond(now, unit):
+        if start <= now < end and only in (None, unit):
+            return end if blocks else None
+        return now + 0.002
+
+    return respond
+
+
+@examples(100)
+@given(st.floats(10, 11), st.floats(1.6, 8), st.booleans())
+def test_bounds_include_the_downtime(start, seconds, blocks):
+    impact = measure(probe(down(start, start + seconds, blocks=blocks)))
+    low, high = impact.writes.bounds
+    assert seconds - 0.51 <= low <= high <= low + 0.51 and seconds <= high + 0.003
+    assert impact.faults[0].writes.bounds == (low, high) and not impact.unprovoked
+
+
+def test_slow_is_not_down():
+    impact = measure(
+        probe(lambda now, _: now + (3 if 10 <= now < 20 else 0.002) * min(1, max(0.1, now - 9.5) / 5))
+    )
+    assert impact.writes.bounds == (0, 0)
+    during, outside = ({each.operation: each for each in row.latencies} for row in (impact.faults[0], impact))
+    assert during["probe write"].median_ms > 2000 > 3 > outside["probe write"].median_ms
+
+
+def test_failures_among_successes_are_a_share():
+    impact = measure(probe(lambda now, _: None if 10 <= now < 20 and now % 2 == 0 else now + 0.002))
+    assert impact.writes.longest_s == 0 and impact.faults[0].latencies[0].failed_share == 0.25
+
+
+@pytest.mark.parametrize(("only", "is_partial"), [("a", True), (None, False)])
+def test_one_shard_that_is_down_counts(only, is_partial):
+    (period,) = measure(probe(down(10, 14, only=only), units="ab")).writes.periods
+    assert (period.seconds, period.partial) == (4, is_partial)
+
+
+@pytest.mark.parametrize(("end", "is_until_healed"), [(19, False), (20.3, True)])
+def test_outage_that_only_the_heal_ended(end, is_until_healed):
+    assert measure(probe(down(10, end))).faults[0].writes.until_healed == is_until_healed
+
+
+def test_unfinished_outage_has_no_upper_bound():
+    def respond(now, unit):
+        return None if now >= 28 else down(10, 15)(now, unit)
+
+    assert measure(probe(respond), build(faults=((10, 20), (28, None)))).writes.bounds == (5, None)
+
+
+def test_each_fault_has_its_own_outage():
+    def respond(now, unit):
+        return down(10, 13)(now, unit) if now < 20 else down(22, 24)(now, unit)
+
+    impact = measure(probe(respond), build(faults=((10, 15), (17, 18), (22, 26))))
+    assert [fault.writes.longest_s for fault in impact.faults] == [3, 0, 2]
+    assert (impact.writes.total_s, impact.writes.longest_s) == (5, 3)
+
+
+def test_outage_without_a_fault_counts():
+    impact = measure(probe(down(4, 8)), build(faults=()))
+    assert impact.writes.longest_s == 4 and [row.writes.longest_s for row in impact.unprovoked] == [4]
+
+
+def test_harness_that_is_held_up_proves_no_outage():
+    outage = measure(probe(down(10, 14), pauses=[(ns(9.9), ns(14))])).writes
+    assert outage.longest_s == 0 and outage.bounds.high > 4 and outage.unobserved_s > 4
+
+
+def test_refused_or_disabled_probes_measure_nothing():
+    refused = measure(probe(unmeasured={"reads": "refused"}))
+    assert refused.writes is not None and refused.reads is None and refused.unmeasured["reads"] == "refused"
+    off = measure(None, build(call(0, "send", 1, 9)), interval=0)
+    assert off.writes is None and "probe.interval.ms" in off.unmeasured["writes"]
+
+
+def consume(pause, is_gone=lambda now: False, *, successor=0):
+    """Send five records a second to one consumer, which pauses between its turns."""
+    events, backlog, due, process = [], [], 0.05, 1
+    for number in range(5 * END):
+        now = number / 5
+        events += call(0, "send", now, now + 0.002, key="t/0", value=str(number))
+        backlog.append(["t/0", number, str(number)])
+        if is_gone(now):
+            process = 1 + successor
+        elif now + 0.1 >= due:
+            events += call(process, "consume", now + 0.1, now + 0.11, value=backlog)
+            backlog, due = [], now + pause
+    return events
+
+
+@pytest.mark.parametrize("pause", [0.2, 3, 12])
+def test_pace_of_the_consumers_proves_no_outage(pause):
+    assert measure(probe(), build(consume(pause)), "group").reads.longest_s == 0
+
+
+def test_crashed_consumer_stops_the_output_and_keeps_its_records_in_the_latency():
+    crash = call(1, "consume", 9.95, 9.96, "info", plan="crash")
+    events = consume(0.2, lambda now: 10 <= now < 25, successor=4)
+    impact = measure(probe(), build([*events, *crash], faults=()), "group")
+    assert impact.reads.longest_s == pytest.approx(15, abs=0.3) and impact.writes.longest_s == 0
+    assert [row.label for row in impact.unprovoked] == [OWN_FAULT]
+    assert (impact.latencies[0].samples, impact.latencies[0].p99_ms > 14_000) == (5 * END, True)
+
+
+@pytest.mark.parametrize(("target", "seconds"), [("client-1", 10), ("n1", 0)])
+def test_fault_that_keeps_a_consumer_away_is_no_pause(target, seconds):
+    history = build(consume(0.2, lambda now: 10 <= now < 20), target=target)
+    assert measure(probe(), history, "group").faults[0].output.longest_s == pytest.approx(seconds, abs=0.3)
+
+
+def test_one_blocked_partition_of_the_output_counts():
+    events, results = [], {}
+    for number in range(5 * END):
+        now, output = number / 5, f"0@{number}={number} by 1.0 1/1"
+        events += call(0, "send", now, now + 0.002, key="input/0", value=str(number))
+        moved = {
+            "inputs": [["input/0", number, str(number)]],
+            "outputs": [[f"output/{number % 2}", 0, output]],
+        }
+        events += call(1, "transfer", now + 0.01, now + 0.02, value=moved)
+        results[output] = ns(18 if number % 2 and 10 <= now < 18 else now + 0.03)
+    (period,) = measure(probe(results=results), build(events), "eos").faults[0].output.periods
+    assert period.seconds == pytest.approx(8, abs=0.3) and period.partial
+
+
+def load(respond, rate, seed):
+    """Run four clients, of which each waits for its response."""
+    rng, events = random.Random(seed), []
+    for process in range(4):
+        now = 0
+        while (now := now + rng.uniform(0, 8 / rate)) < END:
+            end, outcome = respond(now) if 10 <= now < 15 else (now + 0.002, "ok")
+            events += call(process, "write", now, end, outcome)
+            now = end
+    return events
+
+
+SYMPTOMS = [lambda now: (15, "ok"), lambda now: (now + 0.002, "fail"), lambda now: (min(15, now + 2), "info")]
+
+
+@examples(40)
+@given(st.sampled_from(SYMPTOMS), st.integers(0, 1000))
+def test_requests_stand_in_for_probes_that_cannot_use_the_clients(symptom, seed):
+    history = build(load(symptom, 40, seed))
+    low, high = measure(None, history).writes.bounds
+    assert 4.7 < low <= high < 5.5
+    assert AvailabilityChecker().check(history, CheckContext()).measures["write"]["outage_ms"] == round(
+        low * 1000
+    )
+
+
+def test_one_rejection_among_rare_requests_proves_no_outage():
+    events = [*call(0, "cas", 1, 1.002), *call(0, "cas", 12, 12.002, "fail"), *call(0, "cas", 29.5, 29.502)]
+    low, high = measure(None, build(events)).writes.bounds
+    assert low == 0 and high > 28
+
+
+def test_checker_reports_the_outage_of_the_probes():
+    context = CheckContext(probing=probe(down(10, 14)))
+    assert (
+        AvailabilityChecker().check(build(call(0, "write", 1, 2)), context).measures["write"]["outage_ms"]
+        == 4000
+    )
+
+
+def test_outage_is_not_blamed_on_the_rate():
+    history = build(
+        event for n in (*range(20), *range(290, 300)) for event in call(0, "write", n / 10, n / 10)
+    )
+    assert measure_achieved_operation_rate(history, 10, 0, ns(END)).missed
+    assert not measure_achieved_operation_rate(history, 10, 0, ns(END), outage_s=27).missed

@@ -1,0 +1,132 @@
+"""The probes of simulated runs: their figures agree with the definitions, and they stay out of the checks."""
+
+import json
+
+import naive_outages as naive
+import pytest
+
+from chaos_harness.harness.api import registry
+from tests.command_line import invoke
+
+pytestmark = pytest.mark.long
+PIPELINES = ("eos", "txn", "group", "sink", "queue", "fanout", "rebalance-storm")
+
+
+def list_simulated():
+    systems = {name: registry.load("systems", name).capabilities for name in ("broker", "quorum")}
+    pairs = [
+        (system, name)
+        for name, workload in registry.load_available("workloads")
+        for system, capabilities in systems.items()
+        if workload.requires <= capabilities
+    ]
+    return sorted(pairs, key=lambda pair: (pair[1] != "eos", pair))
+
+
+def run(directory, options, *faults):
+    (directory / "faults.json").write_text(json.dumps({"faults": faults}))
+    invoke("test", *options.split(), "--schedule", directory / "faults.json", "--out", directory / "runs")
+    return json.loads((directory / "runs/latest/result.json").read_text())
+
+
+def to_ticks(work):
+    return [(unit, int(start), done and int(done)) for unit, start, done in work]
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize(("system", "workload"), list_simulated())
+def test_figures_agree_with_the_definitions(tmp_path, system, workload):
+    pause = {"at_ms": 4000, "kind": "pause", "selector": "all", "duration_ms": 2500}
+    impact = run(tmp_path, f"--system {system} --workload {workload} --time-limit 10 --rate 20", pause)[
+        "impact"
+    ]
+    stored = tmp_path / "runs/latest"
+    (fault,) = impact["faults"]
+    during = {each["operation"]: each for each in fault["latencies"]}
+    for kind in ("writes", "reads"):
+        work, begin, end = naive.read_probes(stored, kind, f"repeated_{kind}")
+        longest = max(naive.list_outages(to_ticks(work), begin, end, tick=10))
+        assert fault[kind]["longest_s"] == pytest.approx(longest / 1000, abs=0.02) and longest > 1900
+        silence = naive.find_longest_silence(work, begin, end)
+        assert fault[kind]["longest_at_most_s"] == pytest.approx(silence / 1000, abs=0.002)
+
+    def assert_latency(name, work):
+        met = [each for each in work if fault["start_s"] <= each[1] / 1000 < fault["end_s"]]
+        if len(met) >= 5 and any(done for _, _, done in met):
+            found = [during[name][key] for key in ("median_ms", "p99_ms", "failed_share")]
+            assert found == pytest.approx(naive.summarize(met), abs=0.002), name
+
+    assert_latency("probe write", naive.read_probes(stored, "writes")[0])
+    for name in {"send", "write", "read", "add", "put", "get"}:
+        own = (pair for pair in naive.read_operations(stored) if pair[0]["f"] == name)
+        times = [
+            (call["time"] / 1e6, done["time"] / 1e6 if done["type"] == "ok" else None) for call, done in own
+        ]
+        assert_latency(name, [("", *each) for each in times])
+    if workload in PIPELINES:
+        inputs = naive.follow_inputs(stored, workload)
+        assert_latency("end-to-end", [(unit, sent, visible) for unit, sent, _, visible in inputs])
+        waits = [(unit, acked, visible) for unit, _, acked, visible in inputs] + naive.follow_outputs(stored)
+        waits = [(unit, min(start, done or start), done) for unit, start, done in waits]
+        limit = round(impact["start_s"] * 1000) + 10_000
+        lengths = naive.list_outages(to_ticks(waits), int(fault["start_s"] * 1000), limit, tick=10)
+        low, high = (impact["reads"][key] for key in ("longest_s", "longest_at_most_s"))
+        longest = max([*lengths, longest]) / 1000
+        assert low - 1.02 <= longest <= (high or longest) + 0.02
+
+
+@pytest.mark.parametrize(
+    ("options", "node"), [("--workload eos", "b1"), ("--system quorum --workload convergence", "n1")]
+)
+def test_probes_stay_out_of_the_history_and_the_events(tmp_path, options, node):
+    kill = {"at_ms": 1000, "kind": "kill", "selector": node, "duration_ms": 4000}
+    assert run(tmp_path, f"{options} --time-limit 6 --rate 10", kill)["verdict"] == "valid"
+    texts = {
+        name: (tmp_path / "runs/latest" / name).read_text()
+        for name in ("history.jsonl", "events.jsonl", "probes.json")
+    }
+    assert [name for name, text in texts.items() if "chaos-probe" in text] == ["probes.json"]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    ("selector", "shape", "seconds"), [("b1", "clients", 4), ("client-0", "isolate", 0), ("b1", "sides", 3)]
+)
+def test_probes_share_only_the_faults_of_all_clients(tmp_path, selector, shape, seconds):
+    cut = {
+        "at_ms": 1000,
+        "kind": "partition",
+        "selector": selector,
+        "duration_ms": 4000,
+        "params": {"shape": shape},
+    }
+    impact = run(tmp_path, "--workload produce --time-limit 9 --rate 5", cut)["impact"]
+    assert impact["writes"]["longest_s"] == pytest.approx(seconds, abs=1.5 if seconds else 0)
+
+
+def test_probe_finds_the_successor_of_a_leader_that_is_cut_off(tmp_path):
+    cut = {"at_ms": 2000, "kind": "partition", "selector": "b1", "duration_ms": 50_000}
+    impact = run(tmp_path, "--workload produce --time-limit 56 --rate 1 --set timeout.profile=kafka", cut)[
+        "impact"
+    ]
+    assert impact["writes"]["longest_s"] == pytest.approx(30, abs=1)
+
+
+def test_store_is_up_while_any_node_serves(tmp_path):
+    cut = {"at_ms": 1000, "kind": "partition", "selector": "n1", "duration_ms": 12_000}
+    impact = run(tmp_path, "--system quorum --workload write-once --time-limit 14 --rate 5", cut)["impact"]
+    assert impact["writes"]["longest_at_most_s"] == impact["reads"]["longest_at_most_s"] == 0
+
+
+def test_each_set_of_replicas_is_probed(tmp_path):
+    kill = {"at_ms": 1000, "kind": "kill", "selector": "n2+n4", "duration_ms": 3000}
+    impact = run(tmp_path, "--system quorum --nodes 5 --workload write-once --time-limit 5 --rate 5", kill)[
+        "impact"
+    ]
+    assert [period.get("partial") for period in impact["writes"]["periods"]] == [True]
+
+
+def test_check_keeps_the_figures(tmp_path):
+    pause = {"at_ms": 1000, "kind": "pause", "selector": "all", "duration_ms": 2000}
+    stored = run(tmp_path, "--system quorum --workload register --time-limit 4 --rate 10", pause)["impact"]
+    assert json.loads(invoke("check", tmp_path / "runs/latest", "--json").stdout)["impact"] == stored
