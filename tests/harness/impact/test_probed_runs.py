@@ -129,4 +129,6 @@ def test_each_set_of_replicas_is_probed(tmp_path):
 def test_check_keeps_the_figures(tmp_path):
     pause = {"at_ms": 1000, "kind": "pause", "selector": "all", "duration_ms": 2000}
     stored = run(tmp_path, "--system quorum --workload register --time-limit 4 --rate 10", pause)["impact"]
-    assert json.loads(invoke("check", tmp_path / "runs/latest", "--json").stdout)["impact"] == stored
+    assert (
+        json.loads(invoke("check", tmp_path / "runs/latest", "--json").stdout)["runs"][0]["impact"] == stored
+    )

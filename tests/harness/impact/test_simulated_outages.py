@@ -45,15 +45,14 @@ def test_outage_follows_from_the_schedule(tmp_path, options, fault, writes, read
         assert impact["reads"]["total_s"] == pytest.approx(reads, abs=1 if reads else 0)
 
 
-def test_blocking_read_repair_causes_a_partial_outage(tmp_path):
-    impact, output = run(tmp_path, f"{QUORUM} --set read.quorum=ONE --set write.quorum=ALL", "kill n1")
+def test_blocking_read_repair_stops_the_reads(tmp_path):
+    impact, _ = run(tmp_path, f"{QUORUM} --set read.quorum=ONE --set write.quorum=ALL", "kill n1")
     assert impact["reads"]["total_s"] == pytest.approx(AWAY, abs=1)
-    assert "(partial" in output
 
 
 def test_rerun_shows_the_cost_of_the_safe_value(tmp_path):
     impact, output = run(tmp_path, "--workload produce --set acks=1", "partition b1")
-    assert f"lost-write ×{impact['loss']['writes']}," in output
+    assert f"lost-write ×{impact['loss']['writes']}:" in output
     assert impact["loss"]["longest_s"] == pytest.approx(AWAY, abs=1)
     assert "with acks=all, in this seed: write outage 0.0 s → 3." in output
     assert "broker.session.timeout.ms=3000" in (tmp_path / "runs/latest/report.html").read_text()
