@@ -19,11 +19,19 @@ import msgspec
 
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.nemesis_settings import AT_DATA, FAILOVER, FAILOVER_TIMEOUT, FLAPPING
+from ..harness.api.nemesis_settings import (
+    AT_DATA,
+    FAILOVER,
+    FAILOVER_REQUIRED,
+    FAILOVER_TIMEOUT,
+    FAILOVER_TRIAL,
+    FLAPPING,
+)
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim, Script
 from .cuts import make_network_partition_fault
+from .failover import draw_promotion_trial, needs_promotion
 from .flapping import draw_flapping_split, suits_flapping
 from .rhythm import choose_weighted_random_value, schedule_episodes
 
@@ -59,6 +67,8 @@ class Partition(Nemesis):
             )
         )
         opening = [draw_flapping_split(aim)] if config.get(FLAPPING.name) and suits_flapping(aim) else []
+        if needs_promotion(aim) and config.get(FAILOVER.name, True):
+            opening = [draw_promotion_trial(aim, time_limit_ms)]
         draw = partial(
             schedule_episodes,
             time_limit_ms,
@@ -68,7 +78,9 @@ class Partition(Nemesis):
             redraw=not aim.has_application_under_test,
             first_whole=aim.has_application_under_test,
         )
-        needs_failover = config.get(FAILOVER.name) and aim.has_multiple_data_nodes and not opening
+        is_promised = config.get(FAILOVER_REQUIRED.name) and config.get(FAILOVER_TRIAL.name) == "wait"
+        is_forced = config.get(FAILOVER.name, is_promised)
+        needs_failover = is_forced and aim.has_multiple_data_nodes and not opening
         schedule = draw()
         faults = schedule.faults
         if config.get(FAILOVER_TIMEOUT.name):

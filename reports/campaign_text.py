@@ -128,7 +128,8 @@ def _format_fault_and_load_summary(runs: Sequence[RunLine]) -> list[str]:
         faults=sum_fault_counts_of_runs(tested),
         rate=missed,
         failovers=Failovers(
-            tuple(each for one in tested if one.failovers for each in one.failovers.takeovers)
+            tuple(each for one in tested if one.failovers for each in one.failovers.takeovers),
+            unwritable=tuple(each for one in tested if one.failovers for each in one.failovers.unwritable),
         ),
         history_full=any(one.history_full for one in tested),
     )

@@ -19,7 +19,7 @@ from ..harness.run.recording import ENDED_EARLY
 from ..harness.run.stored import repro
 from ..harness.run.stored.crash_state import CrashState
 from . import needs
-from .blame import explain_invalid_verdict
+from .blame import explain_invalid_verdict, is_unstated
 from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
 from .faults import FaultBand, build_timeline_bars_for_faults
@@ -145,6 +145,8 @@ class Page(msgspec.Struct, frozen=True):
     caveats: list[str] = []
     broken: str = ""
     """The guarantee that the first violation breaks."""
+    is_unstated: bool = False
+    """True if the adapter states no guarantee about any of the violations."""
     safe_command: str = ""
     stall_evidence: list[str] = []
 
@@ -207,6 +209,7 @@ def build_report_template_data(run: Run) -> Page:
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
         broken=next((each.guarantee for each in violations if each.guarantee), ""),
+        is_unstated=all(is_unstated(each) for each in anomalies if not each.get("allowed")),
         safe_command=format_safe_command(violations, result),
         all_the_same=explain_invalid_verdict(
             str(result.get("promise") or ""),

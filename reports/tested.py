@@ -13,10 +13,11 @@ from ..harness.api.formatting import MAX_NAMES, format_duration, join_names_as_e
 from ..harness.api.generators import is_unthrottled
 from ..harness.api.topology import CLIENT_HOST_PREFIX
 from ..harness.api.wall_time import Absence
-from ..harness.faults.failovers import Takeover
+from ..harness.faults.failovers import Failovers
 from ..harness.faults.pacing import Wait
 from ..harness.run.checking.tested import FaultTally, ReplicaTally, Tested
 from ..harness.run.checking.verdict import UNRECOVERED
+from .failovers import describe_failovers
 
 MAX_MISSED_CONDITIONS = 3
 
@@ -44,7 +45,7 @@ def describe_faults_reads_and_load(
             "untested",
             "; ".join(_describe_ineffective(k, tally) for k, tally in faults if not tally.effective),
         ),
-        ("failover", _describe_takeovers(tested.failovers.takeovers if tested.failovers else ())),
+        ("failover", describe_failovers(tested.failovers or Failovers())),
         ("away", _describe_absences(tested.absences or ())),
         *_describe_waits(tested.waits or ()),
         ("replicas", _describe_final_reads(tested)),
@@ -128,15 +129,6 @@ def _describe_ineffective(kind: str, tally: FaultTally) -> str:
     if tally.fired:
         return f"{kind} had no known effect ({tally.fired} started)"
     return f"{kind} never fired ({tally.scheduled or 'none'} scheduled)"
-
-
-def _describe_takeovers(takeovers: Sequence[Takeover]) -> str:
-    if len(takeovers) > MAX_NAMES:
-        seconds = sorted(each.seconds for each in takeovers)
-        return f"{len(seconds)} times, after {seconds[0]:.1f} to {seconds[-1]:.1f} s"
-    return ", ".join(
-        f"from {each.leader} to {each.successor} after {each.seconds:.1f} s" for each in takeovers
-    )
 
 
 def _describe_absences(absences: Sequence[Absence]) -> str:

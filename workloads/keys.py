@@ -14,6 +14,7 @@ from collections.abc import Iterable
 from itertools import accumulate
 
 from ..harness.api.generators import Context, Wait
+from ..harness.api.system import System
 from ..harness.api.workload import Completion, Invocation
 from .witnesses import Witnesses
 
@@ -25,18 +26,30 @@ class Keys:
     """A pool of keys for a workload. `live` keys are in use at a time, and each is replaced by a new key
     after it has been used `operations` times, or earlier if it is one of the `witnesses`. `used` lists all
     keys created so far.
+
+    If `system` has shards, at least one key is in use at each, so that a fault at any of them meets writes.
     """
 
-    def __init__(self, prefix: str, live: int, operations: int, witnesses: Witnesses | None = None) -> None:
+    def __init__(
+        self,
+        prefix: str,
+        live: int,
+        operations: int,
+        witnesses: Witnesses | None = None,
+        system: System | None = None,
+    ) -> None:
         self._prefix = prefix
+        self._system = system
+        self._shards = system.list_shards() if system else ()
+        live = max(live, len(self._shards))
         # One early retirement would change when each later key is in use, so the whole pool is exempt.
         is_exempt = witnesses and any(name.rstrip(string.digits) == prefix for name in witnesses.exempt)
         self._witnesses = None if is_exempt else witnesses
         self._operations = operations
         self._left = [operations] * live
-        self._names = [f"{prefix}{number}" for number in range(live)]
+        self._next = 0
+        self._names = [self._make_name(at) for at in range(live)]
         self._cumulative = list(accumulate(1 / (at + 1) for at in range(live)))
-        self._next = live
         self.used = list(self._names)
 
     def choose_key(self, rng: random.Random) -> str:
@@ -54,10 +67,21 @@ class Keys:
         return name
 
     def _replace(self, at: int) -> None:
-        self._names[at] = f"{self._prefix}{self._next}"
+        self._names[at] = self._make_name(at)
         self._left[at] = self._operations
-        self._next += 1
         self.used.append(self._names[at])
+
+    def _make_name(self, at: int) -> str:
+        """Return the next unused name. The first places of the pool each keep to one shard."""
+        while True:
+            name = f"{self._prefix}{self._next}"
+            self._next += 1
+            if (
+                not self._system
+                or at >= len(self._shards)
+                or self._system.find_shard(name) == self._shards[at]
+            ):
+                return name
 
 
 class ReadAll:

@@ -45,4 +45,11 @@ FAILOVER_REQUIRED = harness(
     False,
     "Whether the verdict is `unknown` if a fault was held at a leader, and no node took over",
 )
-"""Only adapter files have these two settings, because chaos does not know their servers' timeouts."""
+FAILOVER_TRIAL = harness(
+    "failover.trial",
+    "wait",
+    "How the first fault at a leader tests the failover. wait: it lasts until another node serves writes; "
+    "promote: the isolated leader is killed, and a standby is promoted; off: it is like any other fault",
+    choices=("wait", "promote", "off"),
+)
+"""Only adapter files have these three settings, because chaos does not know their servers' timeouts."""

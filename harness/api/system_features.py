@@ -404,6 +404,14 @@ class Observation:
     reports_leaders: bool = True
     """False if the leaders of `subjects` are only inferred from which nodes accept writes."""
 
+    def list_shards(self) -> Sequence[str]:
+        """Return the shards of the running cluster, if it has several and `find_shard` knows their keys."""
+        return ()
+
+    def find_shard(self, key: str) -> str | None:
+        """Return the shard that holds a key, or None if that is unknown."""
+        return None
+
     def view(self, topology: Topology) -> ClusterView:
         """Create the `ClusterView` that tracks node events and resolves selectors."""
         return RoleTracker(self.declared_events)
@@ -537,6 +545,10 @@ class Administration:
     async def recover(self, cluster: Cluster) -> None:
         """Do what an operator does after a total outage, such as a bootstrap. Raises `UserError`."""
         return
+
+    async def choose_standby(self, cluster: Cluster, standbys: Sequence[str]) -> str:
+        """Return the one of these running standbys that an operator would promote."""
+        return standbys[0]
 
     async def move_leader(self, cluster: Cluster, node: str) -> None:
         """Make `node` the leader and wait until it is, for `final.reads=leaders`. The caller enforces the

@@ -35,6 +35,10 @@ PROBE_TIMEOUT = Scope("harness")(
 )
 LEADER_ROLES = frozenset({"leader", "primary", "master", "active"})
 """The roles that identify a leader."""
+REPLICA = "replica"
+"""The role of a node that has a copy of the data, but that the clients avoid."""
+REJECTING = "rejecting writes"
+"""The role of a node that claims to lead, but answers a write with an error."""
 FORCED = Scope("harness")(
     "forced.settings",
     "",
@@ -141,6 +145,14 @@ class WireProtocol(Guarantees, ABC):
     @abstractmethod
     def create_monitor(self, file: NodeFile, address: Address) -> Monitor:
         """Return the function that polls the node at `address`."""
+
+    def list_located_shards(self) -> Sequence[str]:
+        """Return the names of the `shards` that `locate_key` can return, if there are several."""
+        return ()
+
+    def locate_key(self, key: str) -> str | None:
+        """Return the name of the shard that holds a key, or None if that is unknown."""
+        return None
 
     def describe_limits(self, capabilities: Collection[str]) -> Iterable[str]:
         """Return what the versions that `try_features` has seen cannot guarantee during faults."""

@@ -66,6 +66,11 @@ CONDITIONS: Mapping[str, Definition] = {
         "lasts 1.25 times as long as it. After a wait has timed out, later faults do not wait.",
         awaits_recovery=True,
     ),
+    "writes-elsewhere": Definition(
+        "Like `failover`, but after the takeover, other nodes must have acknowledged writes of the same "
+        "shard for 2 seconds, or for as long as the takeover took if that is less.",
+        awaits_recovery=True,
+    ),
     "rejoined": Definition(
         "The system's health check succeeds, or no takeover so far has come later than its fault's duration.",
         awaits_recovery=True,
@@ -239,8 +244,8 @@ class ConditionWaiter:
                     return min(observer.served.values(), default=0) >= condition.count
                 case "leader-changed":
                     return observer.has_leader_changed(condition.of)
-                case "failover":
-                    return self._meter is None or self._meter.may_end(position, condition.timeout_ms)
+                case "failover" | "writes-elsewhere":
+                    return self._meter is None or self._meter.may_end(position, condition)
                 case "isr-changed":
                     return observer.has_in_sync_set_changed(condition.of)
                 case "triggered":

@@ -12,17 +12,23 @@ import msgspec
 from ..api.cluster import Cluster
 from ..api.durations import OUTLAST_FACTOR
 from ..api.fault_kind import fault_kinds
+from ..api.history.ops import Op
 from ..api.nemesis_settings import FAILOVER_TIMEOUT
-from ..api.schedule import BEFORE_CRASH
+from ..api.node import NodeEvent
+from ..api.schedule import BEFORE_CRASH, PROMOTE, Condition
 from ..api.system import ClusterView, RoleUnknownError
+from ..api.wire_protocol import REJECTING, REPLICA
+from .struck_writes import StruckWrites
 
+HOLDS = ("failover", "writes-elsewhere")
+"""The conditions that hold a fault until a failover."""
 SERVING_S = 2.0
 """How long a fault outlasts a takeover at most, so that clients reach the successor in the meantime."""
 LATER_LIMIT_FACTOR = 2
 """A later fault waits for at most this multiple of the slowest failover after a fault of its kind."""
 
 
-class Takeover(msgspec.Struct, frozen=True):
+class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
     """A node's report that it leads, `seconds` after the start of a fault at its predecessor."""
 
     fault: int
@@ -30,6 +36,24 @@ class Takeover(msgspec.Struct, frozen=True):
     leader: str
     successor: str
     seconds: float
+    is_promoted: bool = False
+    """True if chaos promoted the successor. `seconds` then count from that request."""
+    cut_s: float = 0.0
+    """How long the leader was cut off before it was killed."""
+    is_unfenced: bool = False
+    """True if the leader still acknowledged writes when its cut ended."""
+
+
+class Unwritable(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A shard whose writes all failed for the last `seconds` before a held fault at its leader ended."""
+
+    fault: int
+    leader: str
+    seconds: float
+    shard: str = ""
+    """Empty if the cluster has only one."""
+    error: str = ""
+    """The last error that another node returned."""
 
 
 class Failovers(msgspec.Struct, frozen=True):
@@ -38,6 +62,7 @@ class Failovers(msgspec.Struct, frozen=True):
     takeovers: tuple[Takeover, ...] = ()
     untested: str = ""
     """Why no failover was tested, if no leader ever changed."""
+    unwritable: tuple[Unwritable, ...] = ()
 
 
 @dataclass
@@ -50,11 +75,17 @@ class _Strike:
     began_ns: int
     is_complete: bool
     """True if it takes exactly one node away from all the others, so that one of them should take over."""
+    writes: StruckWrites
+    cut_s: float = 0.0
+    is_unfenced: bool = False
+    promoted_s: float | None = None
+    """How long after its start a standby was promoted."""
     seconds: float = 0.0
     is_active: bool = True
     limit_s: float | None = None
     """Set once the fault waits for a failover."""
     takeover: Takeover | None = None
+    unwritable: Unwritable | None = None
 
     @property
     def has_timed_out(self) -> bool:
@@ -65,27 +96,49 @@ class _Strike:
 class FailoverMeter:
     """Follows the leader of each log, from the first fault at whose start it is known."""
 
-    def __init__(self, cluster: Cluster, view: ClusterView) -> None:
+    def __init__(self, cluster: Cluster, view: ClusterView, ops: Sequence[Op]) -> None:
         self.is_slow = False
         """True once a takeover has come only because its fault was held."""
         self._cluster = cluster
         self._view = view
+        self._ops = ops
+        self._cuts: dict[str, StruckWrites] = {}
+        """The writes since each cut that leads up to a crash, by its target."""
         self._first: dict[str, str] = {}
         self._before: dict[str, str] = {}
         self._invoked_ns = 0
         self._strikes: dict[int, _Strike] = {}
         self._has_changed = False
         self._has_disabled_node = False
-        cluster.on_event(lambda event: self._update())
+        self._roles = {e.node: e.fields["role"] for e in cluster.events if "role" in e.fields}
+        cluster.on_event(self._observe)
+
+    def _observe(self, event: NodeEvent) -> None:
+        """Count a replica's promotion as a takeover even if it then rejects writes, and so does not lead."""
+        self._update()
+        if "role" not in event.fields:
+            return
+        node, role = event.node, event.fields["role"]
+        is_promoted = (self._roles.get(node), role) == (REPLICA, REJECTING)
+        self._roles[node] = role
+        for position, strike in self._strikes.items() if is_promoted else ():
+            for log, leader in strike.leaders.items():
+                is_peer = node != leader and (not self._shards or node in self._view.select("replicas", log))
+                if is_peer and strike.is_active and strike.takeover is None:
+                    self._record_takeover(position, leader, node)
 
     def record_fault_event(self, type: str, f: str, value: Mapping[str, Any]) -> None:
         """Take note of a history event that starts or ends a fault."""
         self._update()
         if f not in fault_kinds():
-            if strike := self._strikes.get(value["fault"]):
-                strike.is_active = False
+            if (strike := self._strikes.get(value["fault"])) and strike.is_active:
+                self._record_end(value["fault"], strike)
         elif type == "invoke":
-            self._before = self._get_leaders()
+            for strike in self._strikes.values() if f == PROMOTE else ():
+                strike.promoted_s = strike.seconds
+            # A leader that is cut off may reject writes by now.
+            cut = {log: node for log, node in self._before.items() if node in self._cuts}
+            self._before = cut | self._get_leaders()
             self._invoked_ns = self._cluster.now_ns()
             self._first = self._before | self._first
         elif type == "ok" and fault_kinds()[f].leaves != "running":
@@ -96,7 +149,12 @@ class FailoverMeter:
         targets = [node for node in value.get("targets", ()) if node in members]
         self._has_disabled_node |= bool(targets)
         leaders = {log: node for log, node in self._before.items() if node in targets}
-        if not leaders or BEFORE_CRASH in value.get("params", ()):
+        if not leaders:
+            return
+        log, leader = next(iter(leaders.items()))
+        writes = StruckWrites(self._ops, leader, log if self._shards else "")
+        if BEFORE_CRASH in value.get("params", ()):
+            self._cuts[leader] = writes
             return
         is_complete = len(targets) == 1
         if fault_kinds()[kind].aimed_at == "links":
@@ -105,16 +163,42 @@ class FailoverMeter:
             is_complete &= all({(targets[0], each), (each, targets[0])} <= cut for each in others)
         elif len(targets) == len(members):
             return
-        self._strikes[value["fault"]] = _Strike(kind, leaders, self._invoked_ns, is_complete)
+        strike = self._strikes[value["fault"]] = _Strike(kind, leaders, self._invoked_ns, is_complete, writes)
+        if alone := self._cuts.pop(leader, None):
+            alone.update()
+            strike.cut_s = round(self._invoked_ns / 1e9 - alone.began_s, 3)
+            strike.is_unfenced = self._is_leader_writing(alone)
 
-    def may_end(self, position: int, limit_ms: int) -> bool:
-        """Return True if the condition `failover` holds for the fault at this position of the schedule."""
+    def _record_end(self, position: int, strike: _Strike) -> None:
+        strike.is_active = False
+        if not strike.is_complete:
+            return
+        writes = strike.writes
+        if taken := strike.takeover:
+            taken_s = strike.began_ns / 1e9 + taken.seconds
+            strike.is_unfenced |= self._is_leader_writing(writes) and (writes.at_leader_s or 0) > taken_s
+            strike.takeover = msgspec.structs.replace(taken, is_unfenced=strike.is_unfenced)
+        seconds = round(self._cluster.now_ns() / 1e9 - writes.acknowledged_s, 3)
+        if strike.limit_s is not None and writes.is_failing and seconds > SERVING_S:
+            leader = next(iter(strike.leaders.values()))
+            strike.unwritable = Unwritable(position, leader, seconds, writes.shard, writes.error)
+
+    def _is_leader_writing(self, writes: StruckWrites) -> bool:
+        last_s = writes.at_leader_s
+        return last_s is not None and self._cluster.now_ns() / 1e9 - last_s < SERVING_S
+
+    def may_end(self, position: int, condition: Condition) -> bool:
+        """Return True if a condition of `HOLDS` holds for the fault at this position of the schedule."""
         self._update()
         if (strike := self._strikes.get(position)) is None:
             return True
-        strike.limit_s = limit_ms / 1000
+        strike.limit_s = condition.timeout_ms / 1000
         if taken := strike.takeover:
-            return strike.seconds >= taken.seconds + min(taken.seconds, SERVING_S)
+            serving_s = min(taken.seconds, SERVING_S)
+            if condition.condition == "failover" or not (strike.is_complete and strike.writes.is_tried):
+                return strike.seconds >= taken.seconds + serving_s
+            span = strike.writes.elsewhere
+            return span is not None and span[1] - span[0] >= serving_s
         measured = [each.seconds for each in self._list_takeovers() if each.kind == strike.kind]
         if not strike.is_complete:
             return strike.seconds >= OUTLAST_FACTOR * max(measured, default=0)
@@ -133,7 +217,8 @@ class FailoverMeter:
         if not (self._first and self._has_disabled_node) or len(self._cluster.members) < 2:
             return None
         untested = "" if self._has_changed else f"no failover was tested: {self._explain()}"
-        return Failovers(self._list_takeovers(), untested)
+        unwritable = tuple(each.unwritable for each in self._strikes.values() if each.unwritable)
+        return Failovers(self._list_takeovers(), untested, unwritable)
 
     def _explain(self) -> str:
         complete = [each for each in self._strikes.values() if each.is_complete]
@@ -160,15 +245,29 @@ class FailoverMeter:
             if not strike.is_active:
                 continue
             strike.seconds = round((self._cluster.now_ns() - strike.began_ns) / 1e9, 3)
+            strike.writes.update()
             for log, node in strike.leaders.items():
                 if strike.takeover is None and leaders.get(log, node) != node:
-                    strike.takeover = Takeover(position, strike.kind, node, leaders[log], strike.seconds)
-                    self.is_slow |= strike.limit_s is not None
+                    self._record_takeover(position, node, leaders[log])
+
+    def _record_takeover(self, position: int, leader: str, successor: str) -> None:
+        strike = self._strikes[position]
+        seconds = round(strike.seconds - (strike.promoted_s or 0), 3)
+        is_promoted = strike.promoted_s is not None
+        strike.takeover = Takeover(
+            position, strike.kind, leader, successor, seconds, is_promoted, strike.cut_s
+        )
+        strike.writes.forget_elsewhere()
+        self._has_changed = True
+        self.is_slow |= strike.limit_s is not None
+
+    @property
+    def _shards(self) -> Sequence[str]:
+        return getattr(self._view, "shards", ())  # only a view that learns them has any
 
     def _get_leaders(self) -> dict[str, str]:
-        shards: Sequence[str] = getattr(self._view, "shards", ())  # only a view that learns them has any
         leaders = {}
-        for log in shards or [each.name for each in self._cluster.topology.client_logs]:
+        for log in self._shards or [each.name for each in self._cluster.topology.client_logs]:
             with contextlib.suppress(RoleUnknownError, KeyError, IndexError):
                 leaders[log] = self._view.select("leader", log)[0]
         return leaders

@@ -29,7 +29,7 @@ from ..api.selectors import PAST_FUNCTIONS, list_subjects, parse_node_selector, 
 from ..api.system import ClusterView, System
 from ..api.topology import PROGRAM, Link, Topology
 from .conditions import ConditionWaiter, get_selector, validate_condition
-from .failovers import FailoverMeter
+from .failovers import HOLDS, FailoverMeter
 from .observer import FaultObserver, ViewWithoutPast, destroys_data
 from .pacing import Pacer
 from .tolerance import Tolerance
@@ -58,8 +58,8 @@ def validate_fault_definition(fault: Fault, topology: Topology, view: ClusterVie
     kind.check(fault.params)
     for condition in fault.conditions:
         validate_condition(condition, topology)
-    if any(each.condition == "failover" for each in fault.start_conditions):
-        raise UserError("the condition 'failover' can only end a fault: use 'leader-changed' in start_when")
+    for name in (each.condition for each in fault.start_conditions if each.condition in HOLDS):
+        raise UserError(f"the condition '{name}' can only end a fault: use 'leader-changed' in start_when")
     view = ViewWithoutPast(view)
     for selector in _list_selectors(fault):
         parsed = parse_node_selector(selector, topology)
@@ -158,9 +158,9 @@ class Injector:
         self.start_count = 0
         self.heal_count = 0
         is_measured = (config or {}).get(FAILOVER_TIMEOUT.name) or any(
-            each.condition == "failover" for fault in schedule.faults for each in fault.conditions
+            each.condition in HOLDS for fault in schedule.faults for each in fault.conditions
         )
-        self.failovers = FailoverMeter(cluster, view) if is_measured else None
+        self.failovers = FailoverMeter(cluster, view, writer.ops) if is_measured else None
         self._waiter = ConditionWaiter(self.site, self._observer, self.failovers) if self._observer else None
         self.pacer = Pacer(schedule.faults, self._waiter)
         self.tolerance = None

@@ -25,10 +25,9 @@ from ...harness.api.wire_protocol import (
     Shard,
     WireProtocol,
 )
+from ...harness.api.wire_protocol import REPLICA as REPLICA
 
 PROBE = "chaos-probe"
-REPLICA = "replica"
-"""The role of a node that has a copy of the data, but that the clients avoid."""
 DELETE = "delete"
 """The feature of deleting keys. It is no capability, so it has the name of the adapter's function."""
 FAILURES = (DefiniteFailure, Indeterminate, OSError)

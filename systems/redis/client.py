@@ -1,7 +1,6 @@
 """Redis clients for the workloads.
 
-Like Redis' own clients, they find the primary through the Sentinels and use it until a request fails. A
-`WAIT` that reaches too few replicas does not undo the write, so the outcome is unknown.
+Like Redis' own clients, they find the primary through the Sentinels and use it until a request fails.
 """
 
 from __future__ import annotations
@@ -15,8 +14,7 @@ from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster
 from ...harness.api.pinning import restrict_cluster
 from ..clients.redis.commands import CounterCommands, KeyValueCommands, SetCommands
-from ..clients.redis.connection import DEFINITE_ERROR_PREFIXES, RedisConnection, run_command_on_new_connection
-from ..clients.redis.replies import write
+from ..clients.redis.connection import DEFINITE_ERROR_PREFIXES, run_command_on_new_connection
 from ..clients.redis.routing import DirectClient, Routing
 from ..clients.redis.routing import find_node_by_address as find_node_by_address
 from ..clients.redis.settings import PASSWORD, TRUST_REDIRECTS
@@ -33,7 +31,7 @@ return 0
 
 
 class RedisClient(DirectClient):
-    """The protocol's client, with Sentinels and `WAIT`."""
+    """The protocol's client, with Sentinels."""
 
     rejections = DEFINITE_ERROR_PREFIXES
 
@@ -42,29 +40,6 @@ class RedisClient(DirectClient):
         settings = {**config, PASSWORD.name: cluster.credentials.password, TRUST_REDIRECTS.name: False}
         super().__init__(servers, host, settings, Routing())
         self._sentinels = cluster.topology.with_role(SENTINEL)
-        self._wait = int(config["redis.wait"])
-
-    async def write(self, *words: str | bytes | int) -> Any:
-        """Run a write command on the primary and wait for the number of replicas set by `redis.wait`."""
-
-        async def replicate(connection: RedisConnection) -> Any:
-            reply = await write(connection, words)
-            if self._wait:
-                await self._await_replicas(connection)
-            return reply
-
-        return await self.run(replicate)
-
-    async def _await_replicas(self, connection: RedisConnection) -> None:
-        if not connection.is_open:  # WAIT covers only the writes of its own connection.
-            raise ConnectionError("the connection ended before WAIT")
-        try:
-            reached = await connection.call("WAIT", self._wait, int(self._timeout_s * 500))
-        except DefiniteFailure as error:
-            # Only the WAIT failed; the write itself was executed.
-            raise ConnectionError(str(error)) from None
-        if reached < self._wait:
-            raise ConnectionError(f"{reached} of {self._wait} replicas acknowledged")
 
     async def _find_primary(self) -> str:
         if self._primary is None:

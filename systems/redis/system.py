@@ -22,7 +22,7 @@ from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.external import STATE
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ..clients.bundled import BundledServer
-from ..clients.redis.settings import CLIENT_SETTINGS
+from ..clients.redis.settings import CLIENT_SETTINGS, WAIT
 from . import SENTINEL, SERVER, SERVICE
 from .distribution import REDIS
 from .events import State
@@ -77,7 +77,7 @@ SETTINGS: tuple[Setting, ...] = (
         "a failed failover is retried after twice this time",
         minimum=1_000,
     ),
-    client("redis.wait", 0, "Number of replicas that every write waits for with WAIT", minimum=0),
+    WAIT,
     *CLIENT_SETTINGS,
 )
 

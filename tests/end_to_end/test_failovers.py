@@ -126,6 +126,30 @@ def test_only_asynchronous_patroni_loses_writes(run, name, mode):
 
 
 @campaign
+def test_sentinel_loses_writes_although_the_primary_needs_a_replica(run):
+    settings = "--set down_after=5000 --set min_replicas=1 --set max_lag=2"
+    result = run(EXAMPLES / "sentinel.toml", f"--nemesis partition --time-limit 20 {settings}")
+    assert list_losses(result), result["summary"]
+    assert not result["tested"]["failovers"]["takeovers"][0].get("is_unfenced")
+
+
+@campaign
+@pytest.mark.parametrize("timeout_ms", [10_000, 3_600_000])
+def test_semi_synchronous_mariadb_loses_writes_only_after_its_timeout(run, timeout_ms):
+    options = f"--nemesis partition --time-limit 30 --set semi_sync_timeout={timeout_ms}"
+    result = run(EXAMPLES / "mariadb.toml", options)
+    assert result["tested"]["failovers"]["takeovers"][0]["is_promoted"]
+    assert list_losses(result) if timeout_ms == 10_000 else result["verdict"] == "valid", result["summary"]
+
+
+@campaign
+def test_shard_without_a_replica_stays_unwritable(run):
+    settings = "--set node_timeout=3000 --set min_replicas=1"
+    result = run(EXAMPLES / "redis_cluster.py", f"--nemesis partition --time-limit 20 {settings}")
+    assert "NOREPLICAS" in result["tested"]["failovers"]["unwritable"][0]["error"]
+
+
+@campaign
 def test_galera_is_bootstrapped_from_the_node_that_stopped_last(run):
     stops = [
         {"at_ms": at_ms, "kind": "stop", "selector": node, "duration_ms": 22_000 - at_ms}

@@ -49,6 +49,7 @@ class KvDelete(Workload):
             int(test.config["delete.keys"]),
             int(test.config["delete.ops.per.key"]),
             Witnesses(test, only_at_heals=True),
+            test.system,
         )
         self._values = 0
 

@@ -69,7 +69,11 @@ class Register(Workload):
     async def setup(self, test: Test) -> None:
         config = test.config
         self._keys = Keys(
-            "r", int(config["register.keys"]), int(config["register.ops.per.key"]), Witnesses(test)
+            "r",
+            int(config["register.keys"]),
+            int(config["register.ops.per.key"]),
+            Witnesses(test),
+            test.system,
         )
         self._values = 0
         self._seen = {}

@@ -47,7 +47,11 @@ class SetWorkload(Workload):
 
     async def setup(self, test: Test) -> None:
         self._keys = Keys(
-            "s", int(test.config["set.keys"]), int(test.config["set.ops.per.key"]), Witnesses(test)
+            "s",
+            int(test.config["set.keys"]),
+            int(test.config["set.ops.per.key"]),
+            Witnesses(test),
+            test.system,
         )
         self._values = 0
 

@@ -17,7 +17,7 @@ import msgspec
 from ...api.durations import LONGEST_FACTOR
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.failures import IntentionalExit
-from ...api.nemesis_settings import FAILOVER_REQUIRED, FAILOVER_TIMEOUT
+from ...api.nemesis_settings import FAILOVER_REQUIRED, FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ...api.quantities import parse_duration
 from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system, list_names
 from ...api.settings import Scope, Setting, Value
@@ -215,8 +215,10 @@ class Adapter(msgspec.Struct, frozen=True):
         is_required = bool(given) and not callable(given)
         is_manual = given is False or (self.has_operator_step("promote") and not is_required)
         limit_ms = max(int(FAILOVER_TIMEOUT.default), LONGEST_FACTOR * int(duration.default))
+        trial = ("promote" if self.has_operator_step("promote") else "off") if is_manual else "wait"
         return (
             duration,
+            msgspec.structs.replace(FAILOVER_TRIAL, default=trial),
             msgspec.structs.replace(FAILOVER_TIMEOUT, default=0 if is_manual else limit_ms),
             msgspec.structs.replace(FAILOVER_REQUIRED, default=is_required),
         )

@@ -32,6 +32,7 @@ from .services import read_services
 from .threads import call_sync_or_async_function
 
 PROMOTE = "promote"
+POSITION = "replica_position"
 RECOVER = "recover"
 QUOTED_CHARACTERS = 300
 
@@ -62,9 +63,9 @@ def validate_deployment(adapter: Adapter) -> None:
 
 
 def check_operator_commands(adapter: Adapter, node: StartingNode) -> None:
-    """Raise `UserError` for an error in `promote` or `recover`, which would otherwise show only in a run."""
+    """Raise `UserError` for an error in an operator's command, which would otherwise show only in a run."""
     directories = {f"{name}_data": node.data for name in node.members}
-    for key in (PROMOTE, RECOVER):
+    for key in (PROMOTE, POSITION, RECOVER):
         if adapter.has_operator_step(key) and not callable(adapter.get(key)):
             words = expand_start_command(adapter, node, key, directories)
             if not adapter.uses_containers:
@@ -80,6 +81,20 @@ def mark_nodes_without_data(adapter: Adapter, nodes: Sequence[NodeInfo]) -> tupl
     if listed and set(listed) == set(names):
         raise UserError(f"{adapter.locate('without_data')}: at least one node must hold data")
     return tuple(msgspec.structs.replace(n, role=HELPER) if n.name in listed else n for n in nodes)
+
+
+async def choose_standby(adapter: Adapter, cluster: Cluster, standbys: Sequence[str]) -> str:
+    """Return the standby with the highest `replica_position`, or else the first. Raises `UserError`."""
+    if len(standbys) == 1 or not adapter.has_operator_step(POSITION):
+        return standbys[0]
+    positions = {}
+    for name in standbys:
+        standby = await build_node_info_for_client_host(adapter, cluster, name, PROBE_HOST)
+        given = str(await _run(adapter, POSITION, cluster, name, standby)).strip()
+        if not given.isdecimal():
+            raise UserError(f"{adapter.locate(POSITION)}: expected an integer at {name}, got {given!r:.100}")
+        positions[name] = int(given)
+    return max(standbys, key=positions.__getitem__)
 
 
 async def promote(adapter: Adapter, cluster: Cluster, node: str) -> Evidence:
@@ -110,14 +125,15 @@ async def check_readiness(adapter: Adapter, cluster: Cluster) -> str:
     return ""
 
 
-async def _run(adapter: Adapter, key: str, cluster: Cluster, name: str, argument: object) -> None:
-    """Call the function `key` with `argument`, or run the command `key` beside a node. Raises `UserError`."""
+async def _run(adapter: Adapter, key: str, cluster: Cluster, name: str, argument: object) -> object:
+    """Call the function `key` with `argument`, or run the command `key` beside a node, and return its result
+    or output. Raises `UserError`.
+    """
     if callable(function := adapter.get(key)):
         try:
-            await call_sync_or_async_function(function, argument)
+            return await call_sync_or_async_function(function, argument)
         except Exception as error:
             raise to_adapter_error(error, adapter.path, key) from error
-        return
     file = cluster.started_with(name)
     node = build_start_function_argument(adapter, file)
     directories = {f"{each}_data": cluster.started_with(each).data for each in cluster.members}
@@ -127,6 +143,7 @@ async def _run(adapter: Adapter, key: str, cluster: Cluster, name: str, argument
     code, output = await cast(_RunsCommands, cluster).run_command(
         name, command, expand_environment(adapter, node)
     )
+    text = mask_secrets_in_text(output.decode(errors="replace")).strip()[-QUOTED_CHARACTERS:]
     if code:
-        text = mask_secrets_in_text(output.decode(errors="replace")).strip()[-QUOTED_CHARACTERS:]
         raise UserError(f"{adapter.locate(key)}: the command exited with code {code} at {name}: {text}")
+    return text

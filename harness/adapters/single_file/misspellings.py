@@ -20,7 +20,7 @@ VARIABLES = """
     admin_actions compose environment exits_when_removed failover image intentional_exits port ports promise
     server_version services settings start stress_settings survives_disk_loss survives_minority syncs_writes
     watch_deletes init_command protocol ready_seconds start_in_order unprivileged config_files fixed_ports
-    nodes without_data proxy promote recover recover_offline ready_command
+    nodes without_data proxy promote recover recover_offline ready_command replica_position
 """
 NAMES = frozenset(
     {

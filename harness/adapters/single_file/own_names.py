@@ -42,9 +42,10 @@ DEPLOYMENT_KEYS: Mapping[str, Callable[[Any], bool]] = {
     "ready_command": lambda value: isinstance(value, str | list | tuple),
     "recover": _is_action,
     "recover_offline": lambda value: isinstance(value, bool),
+    "replica_position": _is_action,
     "without_data": lambda value: isinstance(value, list | tuple) and all(isinstance(n, str) for n in value),
 }
-"""The same for 0.12."""
+"""The same for 0.12 and later."""
 
 
 def find_own_names(module: ModuleType, text: str, *, has_clients: bool = True) -> frozenset[str]:

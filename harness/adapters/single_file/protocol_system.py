@@ -162,6 +162,12 @@ class ProtocolSystem(SingleFileSystem):
             return super().view(topology)
         return ProtocolView(topology, self._learned, self.protocol.view(topology))
 
+    def list_shards(self) -> Sequence[str]:
+        return self.protocol.list_located_shards()
+
+    def find_shard(self, key: str) -> str | None:
+        return self.protocol.locate_key(key)
+
     def list_logs(self, topology: Topology, config: Mapping[str, Any]) -> Iterable[ReplicatedLog]:
         return self.protocol.list_logs(topology, config)
 

@@ -76,14 +76,16 @@ ROLE_ADVICE = "if the system has a leader, define `role(node)` in a Python adapt
 NO_ANSWER = "the health check has not returned"
 SILENT, REFUSED = object(), object()
 PROBE_CALLS: Mapping[str, tuple[Any, ...]] = {
-    "counters": ("count", PROBE),
-    "sets": ("members", PROBE),
+    "counters": ("count", f"{PROBE}-counter"),
+    "sets": ("members", f"{PROBE}-set"),
     "transactions": ("transact", [("r", PROBE, None)]),
     "messages": ("receive", PROBE),
     "locks": ("acquire", PROBE, 1_000),
     "ordered-logs": ("read_records", PROBE, 0),
 }
-"""The health probe for each capability other than key-value."""
+"""The health probe for each capability other than key-value. A protocol's health check stores a string at
+`PROBE`, which a server with types would refuse to read as a set.
+"""
 
 
 class SingleFileSystem(ExternalSystem):
@@ -266,6 +268,9 @@ class SingleFileSystem(ExternalSystem):
             return await deployment.promote(self.adapter, cluster, node)
         return await change_membership(self.adapter, cluster, HOST, change, node, replaced)
 
+    async def choose_standby(self, cluster: Cluster, standbys: Sequence[str]) -> str:
+        return await deployment.choose_standby(self.adapter, cluster, standbys)
+
     async def recover(self, cluster: Cluster) -> None:
         await deployment.recover(self.adapter, cluster)
 
@@ -356,6 +361,10 @@ class SingleFileSystem(ExternalSystem):
     def _describe_untested_failover(self, file: str, history: History) -> list[str]:
         if self._config.get(FAILOVER_TIMEOUT.name) or self.adapter.get("failover") is False:
             return []  # The run has measured its failovers, or expects none.
+        if self.adapter.has_operator_step(deployment.PROMOTE):
+            kinds = {op.f for op in history.faults}
+            hint = "no failover was tested: `--nemesis failover` runs the adapter's `promote`"
+            return [hint] if kinds and deployment.PROMOTE not in kinds else []
         by_writes = iter_untested_failover_hints(self._learned.only_node_that_accepted_writes, file, history)
         return [*by_writes] or [*iter_unchanged_leader_hints(self._learned.has_led, file, history)]
 

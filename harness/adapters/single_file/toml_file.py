@@ -62,6 +62,7 @@ class Description(msgspec.Struct, kw_only=True):
     ready_command: str | list[str] | None = None
     proxy: str | None = None
     promote: str | list[str] | None = None
+    replica_position: str | list[str] | None = None
     recover: str | list[str] | None = None
     recover_offline: bool | None = None
 

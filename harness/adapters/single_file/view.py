@@ -13,6 +13,7 @@ from .containers import BESIDE
 from .node import LEADER_ROLES
 from .node_observations import ClientObservations
 
+STANDBY_ROLES = ("replica", "standby", "follower", "secondary")
 RECENT_EVENTS = 200
 """The number of history events that show which shards are in use."""
 
@@ -62,7 +63,8 @@ class AdapterClusterView:
 
     def _select(self, function: str, argument: str) -> tuple[str, ...]:
         if function in ("isr", "replicas"):
-            return self._members
+            is_shard = argument in self.shards
+            return self._get_replica_set(argument) if is_shard else self._members
         if function in ("outside", "outside-isr"):
             return ()
         nodes = self._get_replica_set(argument)
@@ -70,6 +72,9 @@ class AdapterClusterView:
         leaders = [name for name in leaders if name in nodes or not self.shards]
         leaders = [name for name in leaders if not self._learned.rejects_writes(name)]
         leader = leaders[-1] if leaders else self._learned.leader
+        standbys = tuple(name for name in nodes if self._roles.get(name) in STANDBY_ROLES)
+        if leader is None and function == "followers" and 0 < len(standbys) < len(nodes):
+            return standbys  # Their leader is down, or rejects writes.
         if leader is None or leader in self._proxies:  # A proxy accepts writes, but does not lead.
             raise RoleUnknownError(function)
         if function == "followers":

@@ -114,9 +114,25 @@ class Promote(FaultKind):
     needs = frozenset()
     changes_cluster = True
     begins = "{who} {is} told to become the primary"
+    parameters = (
+        Parameter(
+            "best",
+            False,
+            "Promote only one running target. An adapter with `replica_position` chooses the most advanced.",
+        ),
+    )
 
     async def begin(self, fault: ActiveFault) -> Evidence:
         promoted, fault.targets = fault.targets, ()
+        if fault.params["best"]:
+            running = [node for node in promoted if fault.cluster.running(node)]
+            if not running:
+                return Evidence(False, "no standby is running")
+            fault.rng.shuffle(running)
+            choice = fault.system.choose_standby(fault.cluster, running)
+            timeout_s = fault.site.change_timeout_s
+            promoted = (await await_with_timeout(choice, timeout_s, simulated=fault.site.simulated),)
+            fault.details["targets"] = list(promoted)
         return combine_fault_effect_evidence(
             [await _request_change(fault, "promote", node) for node in promoted]
         )

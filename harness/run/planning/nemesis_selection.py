@@ -19,9 +19,9 @@ from ...api.disk_settings import DISK_IMAGE, DISK_LAYER
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.nemesis import Nemesis
-from ...api.nemesis_settings import AT_DATA, IN_FLIGHT
+from ...api.nemesis_settings import AT_DATA, FAILOVER_TRIAL, IN_FLIGHT
 from ...api.permitted_anomalies import Cost, Strain
-from ...api.schedule import Schedule, merge
+from ...api.schedule import PROMOTE, Schedule, merge
 from ...api.selectors import may_select_clients
 from ...api.settings import ANY
 from ...api.spec import Spec
@@ -181,8 +181,13 @@ class FaultPlanner(msgspec.Struct, frozen=True):
             self.topology, clients=clients, omitted_kinds=omitted, is_durable=self._is_durable()
         )
 
+        config = self.config
+        if len(names) > 1 and PROMOTE not in nemesis.needs and config.get(FAILOVER_TRIAL.name) == "promote":
+            # The promotions of two nemeses could overlap, and leave two primaries.
+            config = {**config, FAILOVER_TRIAL.name: "off"}
+
         def generate(topology: Topology) -> Schedule:
-            return schedule_at_frequency(nemesis, topology, self.spec.time_limit_ms, rng, self.config, seed)
+            return schedule_at_frequency(nemesis, topology, self.spec.time_limit_ms, rng, config, seed)
 
         def draw() -> Schedule:
             drawn = self.system.aim_nemesis(

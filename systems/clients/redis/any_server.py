@@ -14,14 +14,15 @@ from ....harness.api.history.history import History
 from ....harness.api.node import Address
 from ....harness.api.node_process import NodeFile
 from ....harness.api.results import Anomaly
-from ....harness.api.wire_protocol import Feature, Monitor
-from ..store_protocol import DELETE, PROBE, REPLICA, StoreProtocol
+from ....harness.api.wire_protocol import PROBE_HOST, REJECTING, Feature, Monitor
+from ..store_protocol import DELETE, FAILURES, HEALTH_S, PROBE, REPLICA, StoreProtocol
 from .client import CLIENTS
-from .connection import ErrorReply, RedisConnection
+from .connection import ErrorReply, RedisConnection, run_command_on_new_connection
 from .replies import REDIRECTS
-from .roles import CONNECTING, FOLLOWER, PRIMARY, REJECTING, Role
+from .roles import CONNECTING, FOLLOWER, PRIMARY, Role
 from .routing import MAX_PROBE_KEYS, Routing
-from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, PASSWORD, TRUST_REDIRECTS
+from .settings import CLIENT_SETTINGS, FOLLOWER_ERROR, PASSWORD, TRUST_REDIRECTS, WAIT
+from .slots import hash_slot, parse_own_slots
 
 POLLED_KEYS = 20
 """How many keys each poll tries at a node that redirects writes."""
@@ -32,13 +33,14 @@ class RedisProtocol(StoreProtocol):
     capabilities = frozenset(CLIENTS)
     port = 6379
     followers_reject_writes = True
-    settings = (*CLIENT_SETTINGS, PASSWORD, TRUST_REDIRECTS, FOLLOWER_ERROR)
+    settings = (*CLIENT_SETTINGS, WAIT, PASSWORD, TRUST_REDIRECTS, FOLLOWER_ERROR)
     replica_reads: Mapping[str, Any] = {"redis.reads": "any"}
 
     def __init__(self) -> None:
         super().__init__()
         self._routing = Routing()
         self._probe_keys: dict[str, str] = {}
+        self._slots: dict[range, str] = {}
         self._role_keys: Counter[Address] = Counter()
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
@@ -105,7 +107,30 @@ class RedisProtocol(StoreProtocol):
         lacking = await super().check_health(cluster, {**config, **self.replica_reads})
         if len(self.shards) > 1:
             self._routing.node_shards = {node: shard.name for shard in self.shards for node in shard.nodes}
+            if not lacking:
+                self._slots = await self._read_slots(cluster, config)
         return lacking
+
+    async def _read_slots(self, cluster: Cluster, config: Mapping[str, Any]) -> dict[range, str]:
+        """Return the shard of each range of hash slots, or nothing if the server does not reveal them."""
+        slots: dict[range, str] = {}
+        try:
+            for shard in self.shards:
+                address = cluster.address(shard.writers[0], client=PROBE_HOST)
+                nodes = await run_command_on_new_connection(
+                    address, HEALTH_S, "CLUSTER", "NODES", password=config[PASSWORD.name]
+                )
+                slots |= dict.fromkeys(parse_own_slots(str(nodes)), shard.name)
+        except FAILURES:
+            return {}
+        return slots
+
+    def list_located_shards(self) -> Sequence[str]:
+        return sorted({*self._slots.values()})
+
+    def locate_key(self, key: str) -> str | None:
+        slot = hash_slot(key)
+        return next((shard for slots, shard in self._slots.items() if slot in slots), None)
 
     async def write_probe(self, client: Any, number: int) -> None:
         await client.put(self._probe_keys.get(client.home, PROBE), number)

@@ -34,7 +34,7 @@ class DirectKeyValue(DirectClient, KeyValueCommands):
             await _execute(_require_open(connection), [("SET", key, json.encode(new))], is_watching=True)
             return True
 
-        return bool(await self.run(swap, key))
+        return bool(await self.run_write(swap, key))
 
 
 class DirectCounters(DirectClient, CounterCommands):
@@ -54,7 +54,7 @@ class DirectTransactions(DirectClient):
     async def transact(self, operations: Sequence[MicroOperation]) -> list[MicroOperation]:
         steps = [_translate(f, f"{ONE_SLOT}{key}", value) for f, key, value in operations]
         commands = [command for step in steps for command in step]
-        run = self.run_read if all(f == "r" for f, _, _ in operations) else self.run
+        run = self.run_read if all(f == "r" for f, _, _ in operations) else self.run_write
         replies = iter(await run(lambda connection: _execute(connection, commands)))
         done = []
         for (f, key, value), step in zip(operations, steps, strict=True):

@@ -9,12 +9,11 @@ from typing import Any, NamedTuple
 
 from ..store_protocol import REPLICA
 from .connection import ErrorReply, RedisConnection
+from .replies import REDIRECTS
 
 PRIMARY = "primary"
 FOLLOWER = "follower"
 """The role of a node that does not lead, but may forward or redirect commands."""
-REJECTING = "rejecting writes"
-"""The role of a node that claims to lead, but answers a write with an error."""
 CONNECTING = ("connect", "connecting", "handshake", "sync", "down")
 """The states of a replica's link before it receives writes."""
 MAX_UNANSWERED = 2
@@ -71,6 +70,8 @@ class RoleReader:
         try:
             reply = await connection.call(command)
         except ErrorReply as error:
+            if command == "ROLE" and str(error).startswith(REDIRECTS):  # It redirects every command.
+                return [FOLLOWER]
             # A passing error, such as BUSY, must not make a replica look like a node without a role.
             if command in self._supported and not str(error).startswith("ERR "):
                 raise

@@ -7,6 +7,8 @@ states that it was not executed.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
@@ -23,8 +25,8 @@ from ..store_protocol import PROBE, REPLICA
 from .commands import Commands
 from .connection import ErrorReply, RedisConnection
 from .replies import REDIRECTS, REJECTIONS, CommandError, prepare, send, write
-from .roles import FOLLOWER, RoleReader
-from .settings import PASSWORD, TRUST_REDIRECTS
+from .roles import FOLLOWER, PRIMARY, RoleReader
+from .settings import PASSWORD, TRUST_REDIRECTS, WAIT
 
 Operation = Callable[[RedisConnection], Awaitable[Any]]
 MAX_REDIRECTS = 3
@@ -32,6 +34,8 @@ MAX_PROBE_KEYS = 200
 """How many keys are tried in order to find one that a node serves itself."""
 AWAY_S = 1.0
 """How long a client uses other nodes after a failure, before it returns to its own."""
+LOOK_S = 0.1
+"""How long a client that uses another node waits for the role of its own."""
 
 
 def find_node_by_address(cluster: Cluster, host: str, port: int) -> str | None:
@@ -67,11 +71,14 @@ class DirectClient(Commands):
         self._password = config[PASSWORD.name]
         self._reads_anywhere = config["redis.reads"] == "any"
         self._trusts_redirects = config[TRUST_REDIRECTS.name]
+        self._wait = int(config.get(WAIT.name, 0))
         self._own = client_host_number(host) + routing.skipped[host]
         self._failures = 0
         self._failed_at = 0.0
         self._connections: dict[str, RedisConnection] = {}
         self._primary: str | None = None
+        self._look_at: float | None = None
+        """When to check whether the client's own node, a replica so far, has been promoted."""
         self.node: str | None = None
         """The node that received the last request, which the history records."""
         self._key: object = None
@@ -120,7 +127,24 @@ class DirectClient(Commands):
         return await self.run(read, key)
 
     async def write(self, *words: str | bytes | int) -> Any:
-        return await self.run(lambda connection: write(connection, words), words[1])
+        return await self.run_write(lambda connection: write(connection, words), words[1])
+
+    def run_write(self, operation: Operation, key: object = None) -> Awaitable[Any]:
+        """Run an operation that writes, and wait for the number of replicas in `redis.wait`."""
+        return self.run(partial(self._replicate, operation) if self._wait else operation, key)
+
+    async def _replicate(self, operation: Operation, connection: RedisConnection) -> Any:
+        """A WAIT that fails does not undo the write, so the outcome is then unknown."""
+        result = await operation(connection)
+        if not connection.is_open:  # WAIT covers only the writes of its own connection.
+            raise ConnectionError("the connection ended before WAIT")
+        try:
+            reached = await connection.call("WAIT", self._wait, int(self._timeout_s * 500))
+        except DefiniteFailure as error:
+            raise ConnectionError(str(error)) from None
+        if type(reached) is not int or reached < self._wait:
+            raise ConnectionError(f"{reached} of {self._wait} replicas acknowledged")
+        return result
 
     async def run(self, operation: Operation, key: object = None, *, anywhere: bool = False) -> Any:
         """Run an operation on one connection, and again at each node to which it is redirected."""
@@ -178,15 +202,26 @@ class DirectClient(Commands):
     async def _find_primary(self) -> str:
         # A server that has closed the connection may have become a replica.
         if self._primary is not None and self._connections[self._primary].is_open:
-            return self._primary
+            is_due = self._look_at is not None and time.monotonic() >= self._look_at
+            if not (is_due and await self._is_home_promoted()):
+                return self._primary
         for node in self._list_nodes():
             try:
                 if not await self._is_replica(self._use(node)):
                     self._primary = node
+                    self._look_at = None if node == self.home else time.monotonic() + AWAY_S
                     return node
             except OSError as error:
                 raise DefiniteFailure(f"cannot read the role of {node}: {error}") from None
         raise DefiniteFailure("every node is a replica")
+
+    async def _is_home_promoted(self) -> bool:
+        """Check the client's own node, or else all clients would stay with a deposed primary."""
+        self._look_at = time.monotonic() + AWAY_S
+        with contextlib.suppress(DefiniteFailure, OSError):
+            async with asyncio.timeout(LOOK_S):
+                return (await self._routing.roles.read(self._use(self.home))).name == PRIMARY
+        return False
 
     async def _is_replica(self, connection: RedisConnection) -> bool:
         role = await self._routing.roles.read(connection)

@@ -9,6 +9,7 @@ CLIENT_SETTINGS = (
     client("redis.reads", "primary", "Which servers handle reads", choices=("primary", "any")),
     client("redis.timeout.ms", 1_000, "How long a client waits for a connection or a response", minimum=1),
 )
+WAIT = client("redis.wait", 0, "Number of replicas that every write waits for with WAIT", minimum=0)
 PASSWORD = client("redis.password", "", "The password that the clients send with AUTH")
 TRUST_REDIRECTS = client(
     "redis.trust.redirects",

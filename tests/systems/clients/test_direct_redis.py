@@ -10,6 +10,7 @@ from chaos_harness import DefiniteFailure
 from chaos_harness.harness.api.client_reports import ImpossibleReply
 from chaos_harness.harness.api.node import Address, NodeEvent
 from chaos_harness.harness.api.topology import Topology
+from chaos_harness.systems.clients.redis import routing
 from chaos_harness.systems.clients.redis.any_server import RedisProtocol
 
 USUAL = {"ROLE": "-ERR unknown command", "GET": "$1\r\n1", "EXEC": "*1\r\n+OK"}
@@ -18,7 +19,7 @@ MASTER = "*1\r\n+master"
 SLAVE = "+role:slave"
 
 
-async def play(replies, act, settings=None):
+async def play(replies, act, settings=None, at_b=None):
     """Return the outcome of `act(protocol, cluster, config)`, and the commands that each node received. Node
     `a` sends `replies`, where None closes the connection, and an iterator has successive replies.
     """
@@ -33,7 +34,7 @@ async def play(replies, act, settings=None):
             received[node] += {name} - {"PING", "ROLE", "INFO"}
             is_queuing = name == "MULTI" or (is_queuing and name != "EXEC")
             usual = USUAL | ({"SET": "+QUEUED"} if is_queuing else {})
-            if (reply := (usual | replies if node == "a" else usual).get(name, "+OK")) is None:
+            if (reply := (usual | (replies if node == "a" else at_b or {})).get(name, "+OK")) is None:
                 break
             writer.write(f"{reply if isinstance(reply, str) else next(reply)}\r\n".encode())
         writer.close()
@@ -177,6 +178,7 @@ def test_client_returns_to_its_own_node(monkeypatch):
     [
         (USUAL["ROLE"], "+OK", "primary"),
         (USUAL["ROLE"], "-ERR not the leader", "follower"),
+        ("-MOVED 0 b:1", "+OK", "follower"),
         (MASTER, "+OK", "primary"),
         (MASTER, "-MOVED 0 b:1", "follower"),
         (MASTER, "-CLUSTERDOWN no leader", "rejecting writes"),
@@ -193,3 +195,24 @@ def test_node_leads_only_if_it_accepts_writes(claim, reply, role):
 def test_read_at_any_node_asks_for_its_own_copy_before_it_follows_a_redirect():
     outcome = call({"GET": "-MOVED 0 b:1"}, "get", "k", settings={"redis.reads": "any"})
     assert outcome == ((1, None), "GET READONLY GET", "GET")
+
+
+@pytest.mark.parametrize(
+    ("reply", "outcome"), [(":1", None), (":0", ConnectionError), ("-LOADING x", ConnectionError)]
+)
+def test_write_that_too_few_replicas_have_is_unknown(reply, outcome):
+    assert call({"WAIT": reply}, "put", "k", 1, settings={"redis.wait": 1}) == (outcome, "SET WAIT", "")
+
+
+def test_client_returns_to_its_own_node_once_that_is_promoted(monkeypatch):
+    monkeypatch.setattr(routing, "AWAY_S", 0)
+    monkeypatch.setattr(routing, "LOOK_S", 30)
+
+    async def write_three_times(protocol, cluster, config):
+        client = protocol.client("key-value", cluster, "client-0", config)
+        for _ in range(3):
+            await client.put("k", 1)
+        await client.close()
+
+    roles = {"ROLE": iter(["*1\r\n+slave", "*1\r\n+slave", MASTER, MASTER])}
+    assert asyncio.run(play(roles, write_three_times, at_b={"ROLE": MASTER})) == (None, "SET", "SET SET")

@@ -1,9 +1,13 @@
 """The keys with which an adapter describes its deployment, as far as a plan shows them."""
 
+import asyncio
+import contextlib
 import random
+from unittest.mock import AsyncMock
 
 import pytest
 
+from chaos_harness.harness.adapters.single_file import deployment
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.fitting_defaults import choose_size
@@ -122,3 +126,14 @@ def test_cut_before_a_crash_waits_for_the_former_leader_but_the_crash_does_not(p
         ("kill", False),
         ("kill", True),
     ]
+
+
+@pytest.mark.parametrize(
+    ("positions", "chosen"), [({"n2": 9, "n3": "10\n"}, "n3"), ({"n2": 9, "n3": ""}, None)]
+)
+def test_most_advanced_standby_is_promoted(plan, monkeypatch, positions, chosen):
+    system = plan(f"promote = 'true'\ndef replica_position(node): return {positions}[node]", "py").system
+    find_node = AsyncMock(side_effect=lambda adapter, cluster, name, host: name)
+    monkeypatch.setattr(deployment, "build_node_info_for_client_host", find_node)
+    with contextlib.nullcontext() if chosen else pytest.raises(UserError, match="expected an integer at n3"):
+        assert asyncio.run(system.choose_standby(None, ["n2", "n3"])) == chosen
