@@ -17,7 +17,15 @@ from ..harness.api.formatting import format_value as in_quotes
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
-from ..harness.api.results import NO_FINAL_READ, Result, StepKind, StepRole, TimelineEntry, Verdict
+from ..harness.api.results import (
+    NO_FINAL_READ,
+    Result,
+    StepKind,
+    StepRole,
+    TimelineEntry,
+    Verdict,
+    add_violations,
+)
 from ..harness.api.symptoms import RULED_OUT, SECONDARY
 from ..harness.histories.fault_intervals import find_fault_intervals
 from ..harness.histories.timeline import RankedEntry, mark_violation
@@ -85,18 +93,15 @@ def result_from_violations(
         allowed=allowed,
         find_proof_time=lambda _, ops: max(op.time for op in ops),
     )
-    proven = any(not anomaly.allowed for anomaly in anomalies)
-    reason = None if proven else doubt
-    verdict = Verdict.INVALID if proven else Verdict.VALID if reason is None else Verdict.UNKNOWN
-    return Result(
+    result = Result(
         checker=checker,
-        verdict=verdict,
-        reason=reason,
-        anomalies=anomalies,
+        verdict=Verdict.VALID if doubt is None else Verdict.UNKNOWN,
+        reason=doubt,
         measures=dict(measures),
-        thin=reason is not None and not undecided,
-        reason_code=NO_FINAL_READ if reason is not None and lacks_final_read else msgspec.UNSET,
+        thin=doubt is not None and not undecided,
+        reason_code=NO_FINAL_READ if doubt is not None and lacks_final_read else msgspec.UNSET,
     )
+    return add_violations(result, anomalies)
 
 
 def _convert_violation_to_finding(violation: Violation) -> AnomalyInstance:

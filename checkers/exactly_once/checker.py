@@ -8,7 +8,7 @@ from typing import Any
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
-from ...harness.api.results import Result, Verdict
+from ...harness.api.results import Result, Verdict, add_violations
 from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..log.observations import Observations, collect_observations
@@ -63,16 +63,15 @@ class ExactlyOnceChecker(Checker):
         ):
             result = result_from_violations("", history, context, more, doubt=None, measures={})
             anomalies = drop_symptoms(anomalies + result.anomalies)
-        reason = None if anomalies else find_inconclusive_reason(seen, transfers, outputs)
-        verdict = Verdict.INVALID if anomalies else Verdict.VALID if reason is None else Verdict.UNKNOWN
-        return Result(
+        reason = find_inconclusive_reason(seen, transfers, outputs)
+        result = Result(
             checker="exactly-once",
-            verdict=verdict,
+            verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
             reason=reason,
-            anomalies=anomalies,
             measures=_compute_pipeline_metrics(seen, transfers, outputs),
             thin=reason is not None,
         )
+        return add_violations(result, anomalies)
 
 
 def find_anomalies(

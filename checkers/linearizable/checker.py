@@ -16,7 +16,7 @@ that budget runs out, the key's result is unknown.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -28,6 +28,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CUSTOM_MODEL, CheckContext, Checker
 from ...harness.api.errors import UserError
+from ...harness.api.failures import MAY_BE_LOSS, WITHOUT_FAULT
 from ...harness.api.history.columns import (
     FAIL,
     INFO,
@@ -42,7 +43,7 @@ from ...harness.api.history.integers import sort_and_deduplicate
 from ...harness.api.history.pairs import is_pair, make_hashable
 from ...harness.api.history.successors import SUCCESSOR_OF, get_original_process_id
 from ...harness.api.registry import is_adapter_file_path
-from ...harness.api.results import Anomaly, Result, Verdict, add_checked_results, add_note
+from ...harness.api.results import Anomaly, Result, Verdict, add_checked_results, add_note, add_violations
 from ...harness.api.settings import Scope
 from ...harness.histories.fault_intervals import find_fault_intervals
 from ...harness.histories.fencing import extract_fencing_token
@@ -50,20 +51,28 @@ from ...harness.histories.normalize.conventions import match_operation_name
 from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
 from ...harness.histories.normalize.type_mismatches import check_matching_types
 from ...harness.histories.normalize.values import has_keys
+from ...harness.impact.spans import Spans
 from ..counter_results import ResultInterpretation, UpdateResultKind
 from ..lock_values import AUTO, LOCK_VALUE, NAME, check_keyless_history, get_lock_value_setting
 from ..tables.reader import read_columnar_history
 from . import native_kernel
+from .all_violations import iter_violations
 from .cas_results import CAS_RESULT, check_cas_readings
 from .counter_results import (
     fail_zero_updates,
     infer_returns_total,
     measure_counter_tolerance,
 )
-from .counterexamples import find_earliest_counterexample
+from .counterexamples import LOST, PHANTOM
 from .custom_model import load_custom_model
 from .details import MEANINGS_BY_MODEL, attach_details, extend_model
-from .explain import NO_ORDER, KeyViolation, explain_register_violation, refine_violation_kind
+from .explain import (
+    NO_ORDER,
+    KeyViolation,
+    OperationFormatter,
+    explain_register_violation,
+    refine_violation_kind,
+)
 from .key_checker import KeyChecker, SearchBudget
 from .models import (
     MODELS,
@@ -79,7 +88,7 @@ from .normalize import (
     reject_ambiguous_lock_history,
     use_lock_names_as_keys,
 )
-from .partition import Calls, extract_supported, iter_calls_by_key
+from .partition import Calls, extract_supported, iter_calls_by_key, truncate_calls_at_history_index
 from .result_probe import ResultProbe
 from .search import DEFAULT_MAX_STATES
 from .write_results import MODELS_WITH_WRITES, WRITE_RESULT, check_write_results
@@ -271,7 +280,8 @@ class LinearizableChecker(Checker):
             kind = make_totals_model(kind, meant.told, tolerance)
             calls, foreign = extract_supported(columns, kind)
         _reject_unknown_operations(calls, columns, kind)
-        decided = check_all_keys(calls, columns, kind, context)
+        faults = _list_faults(history) if context.has_signatures else None
+        decided = _check_keys(calls, columns, _apply_initial_state(kind, context), context, faults)
         if meant is not None:
             meant.raise_if_update_results_are_ambiguous(
                 bool(decided.broken),
@@ -288,15 +298,12 @@ class LinearizableChecker(Checker):
                 )
         if context.details and not decided.broken:
             decided = _check_details(calls, columns, kind, context)
-        anomalies = _build_anomalies(decided, history, context, kind)
-        reason = None if anomalies else _get_inconclusive_reason(calls, decided, kind)
-        verdict = Verdict.INVALID if anomalies else Verdict.VALID if reason is None else Verdict.UNKNOWN
+        reason = _get_inconclusive_reason(calls, decided, kind)
         result = Result(
             checker="linearizable",
-            verdict=verdict,
+            verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
             reason=reason,
             thin=reason is not None and not decided.unknown,
-            anomalies=anomalies,
             measures={
                 "model": kind.name,
                 "operations": len(calls),
@@ -310,6 +317,7 @@ class LinearizableChecker(Checker):
                 **({} if note is None else {"told": note}),
             },
         )
+        result = add_violations(result, _build_anomalies(decided, history, context, kind))
         if context.foreign and kind.customs and not calls.had_versions:
             result = add_checked_results(
                 result, (f for f, own in kind.functions.items() if own in _RETURNING)
@@ -420,11 +428,18 @@ def _apply_initial_state(kind: Model, context: CheckContext) -> Model:
     return kind if initial is None else copy_model_with_initial_state(kind, initial)
 
 
-def _check_keys(calls: Calls, columns: Columns, kind: Model, context: CheckContext) -> KeyResults:
+def _list_faults(history: History) -> Spans:
+    return Spans((each.earliest_start, each.end or history.end_ns) for each in find_fault_intervals(history))
+
+
+def _check_keys(
+    calls: Calls, columns: Columns, kind: Model, context: CheckContext, faults: Spans | None = None
+) -> KeyResults:
+    """Check each key. With the times of the `faults`, find all kinds of violation, and not only the first."""
     decided = KeyResults()
     initial = kind.initial
     if kind.name in REGISTERS:
-        left = _check_keys_with_zone_algorithm(calls, columns, initial, decided)
+        left = _check_keys_with_zone_algorithm(calls, columns, initial, decided, faults)
     else:
         left = sort_and_deduplicate(calls.key)
     budget = SearchBudget(
@@ -442,7 +457,7 @@ def _check_keys(calls: Calls, columns: Columns, kind: Model, context: CheckConte
 
 
 def _check_keys_with_zone_algorithm(
-    calls: Calls, columns: Columns, initial: Any, decided: KeyResults
+    calls: Calls, columns: Columns, initial: Any, decided: KeyResults, faults: Spans | None
 ) -> Ints:
     """Check the register keys whose written values are all distinct, using Gibbons and Korach's fast zone
     algorithm. Return the keys that still need checking.
@@ -460,14 +475,32 @@ def _check_keys_with_zone_algorithm(
     ambiguous = np.setdiff1d(found.found.ambiguous, broken)
     decided.by_zones = len(sort_and_deduplicate(calls.key)) - len(ambiguous)
     decided.broken_keys += len(broken)
-    for key, own in iter_calls_by_key(calls, broken[:MAX_EXPLAINED_KEYS]):
-        proof, prefix = find_earliest_counterexample(own, place)
-        decided.broken.append(
-            explain_register_violation(
-                refine_violation_kind(proof, own), own, prefix, columns, calls.keys[key]
-            )
-        )
+    for key, own in iter_calls_by_key(calls, broken[:MAX_EXPLAINED_KEYS] if faults is None else broken):
+        decided.broken += _explain_register(own, place, columns, calls.keys[key], faults)
     return ambiguous
+
+
+def _explain_register(
+    calls: Calls, initial: int, columns: Columns, key: Any, faults: Spans | None
+) -> Iterator[KeyViolation]:
+    """Yield the first violation of a register, or with `faults` the first of each signature."""
+    times = OperationFormatter(columns)
+    kinds: set[tuple[str, bool, bool]] = set()
+    for found, may_be_loss in iter_violations(calls, initial):
+        proof = refine_violation_kind(found, calls) if found.label == PHANTOM else found
+        start, end = min(map(times.get_start_time, proof.rows)), times.get_end_time(proof.culprit)
+        is_calm = may_be_loss and faults is not None and end is not None and not faults.overlaps(start, end)
+        if (proof.label, may_be_loss, is_calm) in kinds:
+            continue
+        kinds.add((proof.label, may_be_loss, is_calm))
+        proof = refine_violation_kind(proof, calls) if may_be_loss else proof
+        prefix = truncate_calls_at_history_index(calls, proof.place)
+        violation = explain_register_violation(proof, calls, prefix, columns, key)
+        yield msgspec.structs.replace(
+            violation, may_be_loss=may_be_loss and proof.label != LOST, is_without_fault=is_calm
+        )
+        if faults is None:
+            return
 
 
 def _check_key_and_record_result(key: KeyChecker, decided: KeyResults) -> None:
@@ -523,13 +556,14 @@ def _build_anomalies(
     if not decided.broken:
         return ()
     faults = find_fault_intervals(history)
-    groups: dict[tuple[str, str], list[KeyViolation]] = {}
+    groups: dict[tuple[str, str, bool, bool], list[KeyViolation]] = {}
     for broken in sorted(decided.broken, key=lambda b: b.end):
-        groups.setdefault((broken.name, broken.label), []).append(broken)
+        kind_of = broken.name, broken.label, broken.may_be_loss, broken.is_without_fault
+        groups.setdefault(kind_of, []).append(broken)
     keys = decided.by_zones + decided.by_search
     anomalies: list[Anomaly] = []
     proven_at: list[int] = []
-    for (name, label), group in sorted(groups.items()):
+    for (name, label, may_be_loss, is_without_fault), group in sorted(groups.items()):
         first = group[0]
         proven_at.append(first.end)
         judged = "register" if kind.name in REGISTERS else kind.name.removesuffix(".py").replace("-", " ")
@@ -542,11 +576,13 @@ def _build_anomalies(
             )
         if decided.skipped:
             more += f" (the check stopped here, after {keys} of {keys + decided.skipped} keys)"
-        title = "" if label in (name, NO_ORDER) else f"{label}: "
+        title = "" if label in (name, NO_ORDER) else f"{label}{f' or {LOST}' * may_be_loss}: "
+        doubt = "; the newer value was not seen again, so it may have been lost" * may_be_loss
+        marks = {MAY_BE_LOSS: may_be_loss, WITHOUT_FAULT: is_without_fault}
         anomalies.append(
             Anomaly(
                 name=name,
-                summary=f"{where}: {title}{first.summary}{more}",
+                summary=f"{where}: {title}{first.summary}{doubt}{more}",
                 ops=first.ops,
                 where=where,
                 affected=len(group),
@@ -555,6 +591,7 @@ def _build_anomalies(
                 story=first.story,
                 data={
                     **_to_json_compatible(first.data),
+                    **{mark: True for mark, is_set in marks.items() if is_set},
                     "keys": [_to_json_compatible(b.data) for b in group],
                 },
             )

@@ -50,6 +50,10 @@ class KeyViolation(msgspec.Struct, frozen=True, kw_only=True):
     start: int
     end: int
     data: dict[str, Any]
+    may_be_loss: bool = False
+    """True for an outdated result, unless the value that it missed was seen again."""
+    is_without_fault: bool = False
+    """True for a certain or possible loss, if it is known that no fault was active in its time."""
 
 
 class OperationFormatter:

@@ -152,6 +152,7 @@ class KeyChecker:
         violation = explain_search_violation(
             culprit, beside[-8:], ended, count, self.columns, self.name, label, order=order
         )
+        violation = structs.replace(violation, may_be_loss=label == STALE)
         if self.kind.name == "lock" and _is_reentrant(culprit, calls):
             reason = "the caller itself already holds the lock, and the model is not reentrant"
             return structs.replace(violation, summary=f"{violation.summary}; {reason}")

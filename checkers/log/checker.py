@@ -13,7 +13,7 @@ from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.log_settings import EXACT_OFFSETS
-from ...harness.api.results import NO_FINAL_READ, Result, Verdict, add_note
+from ...harness.api.results import NO_FINAL_READ, Result, Verdict, add_note, add_violations
 from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..violations import Violation, result_from_violations
@@ -151,30 +151,25 @@ class LogChecker(Checker):
             anomalies += result_from_violations(
                 "", history, context, violations, doubt=None, measures={}
             ).anomalies
-        anomalies = drop_symptoms(anomalies)
-        proven = any(not anomaly.allowed for anomaly in anomalies)
         skipped = _describe_skipped_records(seen, findings) if context.foreign else None
         reason = (
-            None
-            if proven
-            else skipped
+            skipped
             or find_inconclusive_reason(seen, findings)
             or _describe_unfinished_reader(seen, standstills)
             or describe_withheld_records(seen)
             or next((each.describe() for each in missing), None)
         )
-        verdict = Verdict.INVALID if proven else Verdict.VALID if reason is None else Verdict.UNKNOWN
         result = Result(
             checker="log",
-            verdict=verdict,
+            verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
             reason=reason,
-            anomalies=anomalies,
             measures=_compute_log_metrics(seen),
             thin=reason is not None and skipped is None,
             reason_code=NO_FINAL_READ
             if reason is not None and _list_unread_partitions(seen)
             else msgspec.UNSET,
         )
+        result = add_violations(result, drop_symptoms(anomalies))
         if is_compacted:
             return add_note(
                 result, "log        lost and skipped records were not checked: the topic is compacted"

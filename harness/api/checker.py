@@ -68,6 +68,8 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     """True if the clients used an external library through a driver."""
     has_recovered: bool = True
     """False if the run knows that the cluster was not healthy again before the final phase."""
+    has_signatures: bool = False
+    """True if the user may accept some anomalies, so that a check must go on after a violation."""
     has_stalled: bool = False
     """True if the run has already proven a stall, which explains why records were not delivered."""
     is_overloaded: bool = False

@@ -54,6 +54,10 @@ ACCEPT_AS = "accept_as"
 """The key in `Anomaly.data` for the signature of an anomaly in a history. It names the run's faults, so it
 does not identify the anomaly in a search.
 """
+MAY_BE_LOSS = "may_be_loss"
+"""The key in `Anomaly.data` that marks an outdated result whose newer value was never seen again."""
+WITHOUT_FAULT = "without_fault"
+"""The key in `Anomaly.data` that marks a certain or possible loss in whose time no fault was active."""
 MAX_SIGNATURE_LENGTH = 300
 
 

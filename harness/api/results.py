@@ -225,6 +225,26 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """The operations of an imported history whose results were read, besides `Checker.checked_results`."""
     remarks: tuple[Advice, ...] | msgspec.UnsetType = msgspec.UNSET
     """Defects that the run showed although they violated no guarantee. They do not affect the verdict."""
+    otherwise: Result | msgspec.UnsetType = msgspec.UNSET
+    """For an invalid history whose check was also inconclusive, the result without its anomalies."""
+
+
+def add_violations(result: Result, anomalies: Sequence[Anomaly]) -> Result:
+    """Return a result with its anomalies. A violation makes it invalid, whatever its doubts."""
+    if all(anomaly.allowed for anomaly in anomalies):
+        return msgspec.structs.replace(result, anomalies=tuple(anomalies))
+    doubt = (
+        msgspec.structs.replace(result, measures={}) if result.verdict is Verdict.UNKNOWN else msgspec.UNSET
+    )
+    return msgspec.structs.replace(
+        result,
+        verdict=Verdict.INVALID,
+        anomalies=tuple(anomalies),
+        reason=None,
+        thin=False,
+        reason_code=msgspec.UNSET,
+        otherwise=doubt,
+    )
 
 
 def add_advice(anomaly: Anomaly, advice: Advice | None) -> Anomaly:

@@ -243,7 +243,7 @@ def _find_doubt(results: Sequence[Result], tally: _Tally, *, is_read_back: bool)
             return f"{anomaly.name} does not show how many writes were lost, if any"
     if not is_read_back:
         return "the final reads did not finish"
-    undecided = (result.checker for result in able if result.verdict is Verdict.UNKNOWN)
+    undecided = (result.checker for result in able if result.verdict is Verdict.UNKNOWN or result.otherwise)
     return next((f"the checker {name} reached no verdict" for name in undecided), "")
 
 

@@ -70,7 +70,7 @@ def test_a_valid_and_a_stale_history(tmp_path: Path, write: object, ask: tuple[s
     assert valid.exit_code == 0, valid.output
     stale = check(write(tmp_path / name, True), *ask)
     assert stale.exit_code == 1
-    assert "key x: stale-read: process 0 read `7`" in stale.output
+    assert "key x: stale-read or lost-write: process 0 read `7`" in stale.output
 
 
 def test_models_are_listed_and_a_wrong_one_is_corrected(tmp_path: Path) -> None:

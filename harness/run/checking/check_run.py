@@ -92,6 +92,7 @@ def check_and_explain(
         options=options or {},
         concurrency=spec.concurrency,
         main_end_ns=min(ended_ns, begun_ns + int((spec.time_limit_ms + waited_ms) * 1_000_000)),
+        has_signatures=has_signatures(spec),
         has_driver=bool(spec.driver),
         has_recovered=recording.phases.recovered_ns is not None,
         is_overloaded=recording.is_overloaded,
@@ -106,7 +107,7 @@ def check_and_explain(
         problems=recording.problems,
         failures=recording.failures,
         accepted=spec.accept,
-        signs=has_signatures(spec),
+        signs=context.has_signatures,
         strict=strict,
         final_ns=recording.phases.final_ns,
     )

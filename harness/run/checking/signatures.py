@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.anomalies import WORST_FIRST, Cause, Row, Severity, get_anomaly_definition
-from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, SIGNATURE, WRONG_DATA
+from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, MAY_BE_LOSS, SIGNATURE, WITHOUT_FAULT, WRONG_DATA
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
 from ...api.history.ops import Op
@@ -227,17 +227,37 @@ def sign_results(
         if anomaly.allowed or SIGNATURE in anomaly.data:
             return anomaly
         label = re.sub(r"\W+", "-", str(anomaly.data.get("label", "")))
+        label = "lost-write" if anomaly.data.get(MAY_BE_LOSS) else label
         kind = "" if label in ("", anomaly.name) else f".{label}"
         # In this workload, chance decides whether the update that a store loses is a deletion.
         name = "lost-write" if (anomaly.name, workload) == ("resurrected-delete", "storage") else anomaly.name
         kinds = ".".join(_select_faults(anomaly, history, faults))
         signature = f"{name}:{workload}{kind}@{kinds}".removesuffix("@")
         is_accepted = any(covers(each, signature) for each in accepted)
+        if anomaly.data.get(WITHOUT_FAULT):
+            # Stale reads are often overwritten unseen. Accepting those must not accept what a fault loses.
+            signature = f"{name}:{workload}{kind}@{NO_FAULT}"
+            is_accepted |= any(covers(each, signature) for each in accepted)
         return replace(anomaly, allowed=is_accepted, data={**anomaly.data, ACCEPT_AS: signature})
 
     def sign_all(result: Result) -> Result:
         result = replace(result, anomalies=tuple(map(sign, result.anomalies)))
         is_waived = result.anomalies and all(each.allowed for each in result.anomalies)
-        return replace(result, verdict=Verdict.VALID) if is_waived else result
+        return _waive(result) if is_waived else result
 
     return [sign_all(each) if each.verdict is Verdict.INVALID else each for each in results]
+
+
+def _waive(result: Result) -> Result:
+    """Return the result that remains once all its violations are accepted."""
+    doubt = result.otherwise
+    # Accepting that a client is stuck also accepts that it did not read everything.
+    is_stuck = any(
+        ACCEPT_AS in each.data and get_anomaly_definition(each.name).severity is Severity.STUCK
+        for each in result.anomalies
+    )
+    if not doubt or is_stuck:
+        return replace(result, verdict=Verdict.VALID)
+    return replace(
+        result, verdict=doubt.verdict, reason=doubt.reason, thin=doubt.thin, reason_code=doubt.reason_code
+    )

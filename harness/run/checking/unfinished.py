@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from ...api.anomalies import Severity, get_anomaly_definition
+from ...api.failures import MAY_BE_LOSS, WITHOUT_FAULT
 from ...api.history.history import History
 from ...api.results import NO_FINAL_READ, Anomaly, Result, Verdict
 
@@ -37,8 +38,16 @@ def withdraw_unproven(
             return _is_key_settled(anomaly, history, final_reads)
         return not row.loss or anomaly.name in _OBSERVED_LOSSES or not final_reads.isdisjoint(anomaly.ops)
 
+    def soften(anomaly: Anomaly) -> Anomaly:
+        """Suspect no loss while a later read could still return the value. The run is not valid anyway."""
+        if not anomaly.data.get(MAY_BE_LOSS) or _is_key_settled(anomaly, history, final_reads):
+            return anomaly
+        return replace(
+            anomaly, data={k: v for k, v in anomaly.data.items() if k not in (MAY_BE_LOSS, WITHOUT_FAULT)}
+        )
+
     def withdraw(result: Result) -> Result:
-        result = replace(result, anomalies=tuple(filter(is_proven, result.anomalies)))
+        result = replace(result, anomalies=tuple(map(soften, filter(is_proven, result.anomalies))))
         if result.verdict is not Verdict.INVALID or not all(each.allowed for each in result.anomalies):
             return result
         reason = "its findings need complete final reads"
