@@ -19,6 +19,7 @@ from ..api.formatting import (
 )
 from ..api.history.history import History
 from ..api.history.ops import Op
+from ..api.topology import CLIENT_HOST_PREFIX
 
 NOTABLE_DELAY_NS = 10_000_000
 """An injection that takes less time than this is described as an instant."""
@@ -64,6 +65,11 @@ class Outage(msgspec.Struct, frozen=True):
     def pauses_or_stops_target_nodes(self) -> bool:
         """True if the fault pauses or stops the nodes that it targets."""
         return self.fault_kind_definition.leaves in ("stalled", "stopped")
+
+    @property
+    def replaces_clients(self) -> bool:
+        """True if the fault only kills clients, whose successors start at once."""
+        return self.kind == "kill" and all(name.startswith(CLIENT_HOST_PREFIX) for name in self.targets)
 
     @property
     def makes_targets_unresponsive(self) -> bool:
@@ -167,6 +173,8 @@ def label_fault(outage: Outage) -> str:
     targets, params = _resolve_targets(outage)
     if len(targets) == 1 and (role := _ROLE.fullmatch(outage.selector)):
         targets = (f"{role[1]} {targets[0]}",)
+    if outage.replaces_clients:
+        return f"{join_names_as_english_list(targets)} killed and replaced"
     text = _fill_fault_description_template(kind.get_label_template(params), targets, params)
     ms = 0 if outage.end is None else (outage.end - outage.earliest_start) / 1e6
     if kind.changes_cluster or kind.strikes_once or ms < 1:

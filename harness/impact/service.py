@@ -88,7 +88,7 @@ def list_faults(history: History, end: int) -> list[Fault]:
     for fault in find_fault_intervals(history):
         if fault.earliest_start < end:
             ended = fault.end or (fault.start if fault.fault_kind_definition.changes_cluster else end)
-            heal = fault.earliest_end if ended < end else None
+            heal = fault.earliest_end if ended < end and not fault.replaces_clients else None
             faults.append(Fault(label_fault(fault), Span(fault.earliest_start, min(ended, end)), heal))
     return faults
 
@@ -158,13 +158,12 @@ class _Gaps:
         gaps = (
             gap if _get_start(gap) >= start - MIN_OUTAGE else clip(gap, start)
             for gap in self.select(Span(start, end + SETTLING))
-            if _get_start(gap) < end + SETTLING
         )
         return summarize([gap for gap in gaps if gap], () if fault.heal is None else (fault.heal,))
 
 
 def _begins_in(gap: Gap, spans: Spans) -> bool:
-    return spans.overlaps(_get_start(gap), _get_start(gap))
+    return spans.overlaps(gap.possible.start, _get_start(gap))
 
 
 def _get_start(gap: Gap) -> int:
