@@ -21,6 +21,7 @@ from .history.history import History
 from .logs import ReplicatedLog
 from .node import Address
 from .node_process import NodeFile
+from .probes import MAX_PROBE_KEYS, choose_probe_keys, list_probe_keys
 from .request_delay import RequestMatcher
 from .results import Anomaly
 from .settings import Scope, Setting
@@ -153,6 +154,11 @@ class WireProtocol(Guarantees, ABC):
     def locate_key(self, key: str) -> str | None:
         """Return the name of the shard that holds a key, or None if that is unknown."""
         return None
+
+    def list_probe_keys(self, cluster: Cluster) -> Sequence[str]:
+        if len(self.shards) > 1 and not self.list_located_shards():
+            return list_probe_keys(min(2 * len(self.shards), MAX_PROBE_KEYS))
+        return choose_probe_keys(self.locate_key)
 
     def describe_limits(self, capabilities: Collection[str]) -> Iterable[str]:
         """Return what the versions that `try_features` has seen cannot guarantee during faults."""

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaos_harness.systems.clients.redis.any_server import RedisProtocol
 from chaos_harness.systems.clients.redis.slots import hash_slot, parse_own_slots
 from chaos_harness.workloads.keys import Keys
 
@@ -26,3 +27,10 @@ def test_slots_of_redis_cluster():
         "a h:1@2 master - 0 0 1 connected 0-99\nb h:3@4 myself,master - 0 0 2 connected 100-199 300 [5-<-a]\n"
     )
     assert parse_own_slots(reply) == [range(100, 200), range(300, 301)]
+
+
+def test_probes_have_one_key_at_each_shard():
+    protocol = RedisProtocol()
+    assert len(protocol.list_probe_keys(None)) == 1
+    protocol._slots = {range(16_000): "large", range(16_000, 16_384): "small"}
+    assert sorted(map(protocol.locate_key, protocol.list_probe_keys(None))) == ["large", "small"]

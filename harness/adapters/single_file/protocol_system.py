@@ -162,6 +162,11 @@ class ProtocolSystem(SingleFileSystem):
             return super().view(topology)
         return ProtocolView(topology, self._learned, self.protocol.view(topology))
 
+    def list_probe_keys(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        if self._probed:
+            return super().list_probe_keys(cluster, config)
+        return self.protocol.list_probe_keys(_without_helpers(cluster))
+
     def list_shards(self) -> Sequence[str]:
         return self.protocol.list_located_shards()
 

@@ -23,6 +23,7 @@ from ...api.masking import REFERENCE
 from ...api.nemesis_settings import FAILOVER_TIMEOUT
 from ...api.node import Address
 from ...api.node_process import NodeFile
+from ...api.probes import MAX_PROBE_KEYS, is_probe, list_probe_keys
 from ...api.results import Anomaly
 from ...api.settings import Scope
 from ...api.spec import Spec
@@ -225,9 +226,13 @@ class SingleFileSystem(ExternalSystem):
         return AdapterClusterView(topology, self._learned)
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
-        return create_client(
-            self.adapter, capability, cluster, host, config, self._learned, node=self.proxy or ""
-        )
+        # The probes visit every node, so their responses would hide where the workload's writes went.
+        learned = ClientObservations(self._learned.zero_is_token) if is_probe(host) else self._learned
+        return create_client(self.adapter, capability, cluster, host, config, learned, node=self.proxy or "")
+
+    def list_probe_keys(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        """Return a key for each node, because the file does not reveal its shards."""
+        return list_probe_keys(min(len(list_client_facing_nodes(cluster)), MAX_PROBE_KEYS))
 
     def list_read_replicas(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
         return list_client_facing_nodes(cluster)

@@ -13,7 +13,7 @@ from ....harness.api.cluster import Cluster
 from ....harness.api.settings import Scope
 from ....harness.api.wire_protocol import PROBE_HOST
 from ..store_protocol import StoreProtocol
-from .system import ANSWER_MS, CLIENT_SETTINGS, LEVELS, CqlGuarantees, CqlSystem
+from .system import ANSWER_MS, CLIENT_SETTINGS, LEVELS, CqlGuarantees, CqlSystem, list_ring_keys
 
 LIGHTWEIGHT = "cassandra.lightweight"
 STRATEGY = Scope("table")(
@@ -48,6 +48,9 @@ class CqlProtocol(CqlGuarantees, StoreProtocol):
         from .client import CLIENTS
 
         return CLIENTS[capability](cluster, host, config)
+
+    def list_probe_keys(self, cluster: Cluster) -> list[str]:
+        return list_ring_keys(cluster)
 
     async def check_health(self, cluster: Cluster, config: Mapping[str, Any]) -> str:
         at_all_replicas = {LIGHTWEIGHT: False, "cassandra.reads": "ALL", "cassandra.writes": "ALL"}

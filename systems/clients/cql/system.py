@@ -11,6 +11,7 @@ from ....harness.api.anomalies import Cause
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
 from ....harness.api.permitted_anomalies import Cost, Strain
+from ....harness.api.probes import MAX_PROBE_KEYS, list_probe_keys
 from ....harness.api.settings import Scope
 from ....harness.api.topology import Topology
 
@@ -82,6 +83,12 @@ class CqlGuarantees(SafeSettings):
         )
 
 
+def list_ring_keys(cluster: Cluster) -> list[str]:
+    """Return keys for the probes. In a ring with more nodes than replicas, they have different replicas."""
+    nodes = len(cluster.members)
+    return list_probe_keys(min(2 * nodes, MAX_PROBE_KEYS) if nodes > LEVELS["ALL"] else 1)
+
+
 class CqlSystem(CqlGuarantees, HomogeneousSystem):
     """Base class for systems under test that use the Cassandra Query Language (CQL). One of the nodes
     creates the workloads' tables.
@@ -91,6 +98,9 @@ class CqlSystem(CqlGuarantees, HomogeneousSystem):
     clients = "chaos_harness.systems.clients.cql.client"
     extra = "cassandra"
     capabilities = frozenset({"key-value", "compare-and-set", "sets", "counters"})
+
+    def list_probe_keys(self, cluster: Cluster, config: Mapping[str, Any]) -> Sequence[str]:
+        return list_ring_keys(cluster)
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         super().validate(topology, config)

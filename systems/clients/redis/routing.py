@@ -18,6 +18,7 @@ from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure
 from ....harness.api.cluster import Cluster
+from ....harness.api.probes import is_probe
 from ....harness.api.wire_protocol import PROBE_HOST
 from ....harness.nodes.external import STARTED
 from ..session import client_host_number
@@ -187,7 +188,7 @@ class DirectClient(Commands):
             if not (error.is_redirect and self._trusts_redirects):
                 self._routing.skipped[self._host] += 1
                 raise ConnectionError(str(error)) from None
-            self._routing.has_trusted_redirect |= self._host != PROBE_HOST
+            self._routing.has_trusted_redirect |= self._host != PROBE_HOST and not is_probe(self._host)
         for address in error.addresses:
             node = find_node_by_address(self._cluster, *address)
             if node is not None and (error.is_redirect or node != self.node):
