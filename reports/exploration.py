@@ -13,7 +13,7 @@ from ..harness.api.masking import mask_secrets_in_text
 from ..harness.campaign.explore.search import Exploration
 from ..harness.files.atomic_write import write_atomically
 from .html import REPORT, _read_report_asset_file, get_jinja_environment
-from .survey import build_table, list_notes
+from .survey import build_table, describe_suite, format_adoption, list_notes
 
 
 def write_search_page(
@@ -30,6 +30,8 @@ def write_search_page(
     style = Markup("".join(_read_report_asset_file(f"templates/{name}.css") for name in ("style", "search")))
     values = {"search": search, "title": title, "verdict": verdict, "findings": findings}
     values |= {"table": build_table(search.survey), "notes": list(list_notes(search.survey))}
+    if search.suite:
+        values |= {"suite_size": describe_suite(search.suite), "adoption": format_adoption(search.suite)}
     page = get_jinja_environment().get_template("search.html.j2").render(values, link=link, style=style)
     path.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(path, mask_secrets_in_text(page).encode(errors="replace"))

@@ -38,6 +38,8 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
         yield "workload", "storage", "using --workload storage, the default for an embedded store"
     elif "workload" not in given and (workload := _choose_workload(offered, spec.workload)) != spec.workload:
         reason = f"{subject} cannot run the default workload '{spec.workload}'"
+        if driver is None and registry.is_adapter_file_path(spec.system):
+            reason = "the default for this adapter"
         reason = "it fits this driver and its settings" if system.embedded else reason
         yield "workload", workload, f"using --workload {workload}: {reason}"
     if "nodes" not in given and (size := choose_size(system)) and size[0] != spec.nodes:

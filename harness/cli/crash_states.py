@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -19,6 +20,7 @@ from ..campaign.crash_states.error_runs import explain_errors
 from ..campaign.crash_states.results import StateFinding, StateSearch
 from ..campaign.crash_states.search import CrashStateSearch, find_obstacle
 from ..campaign.engine import Budget
+from ..campaign.explore.loop import POLL_S
 from ..campaign.explore.search import Exploration
 from ..campaign.explore.variants import is_durable
 from ..run.planning.plan import resolve_plan
@@ -81,26 +83,37 @@ def search_states(search: CrashStateSearch, progress: Progress, display: SearchP
 
 
 def search_states_beside(
-    search: CrashStateSearch, search_sequences: Callable[[], Exploration], display: SearchProgress
+    search: CrashStateSearch,
+    search_sequences: Callable[[], Exploration],
+    display: SearchProgress,
+    is_due: Callable[[], bool] = lambda: True,
 ) -> Exploration:
-    """Run both searches at once.
+    """Run both searches at once, but that of the crash states only once it `is_due`.
 
     The search of sequences mostly waits, so it leaves the cores to the other.
     """
+    has_ended = threading.Event()
+
+    def search_when_due() -> StateSearch | None:
+        while not is_due():
+            if has_ended.wait(POLL_S) and not is_due():
+                return None
+        return search.run(lambda result: display.announce((x.finding, x.folder) for x in result.found))
+
     with ThreadPoolExecutor(1) as thread:
-        states = thread.submit(
-            search.run, lambda result: display.announce((each.finding, each.folder) for each in result.found)
-        )
+        states = thread.submit(search_when_due)
         try:
             exploration = search_sequences()
+            has_ended.set()
             if not exploration.interrupted:
                 states.result()
         except KeyboardInterrupt:
             exploration = Exploration(strategy="states")
         finally:
+            has_ended.set()
             if not states.done():
                 search.interrupt()
-        return _merge(exploration, states.result())
+        return _merge(exploration, result) if (result := states.result()) else exploration
 
 
 def _merge(exploration: Exploration, states: StateSearch) -> Exploration:

@@ -17,13 +17,14 @@ from ...reports.hooks import try_write_report
 from ...reports.junit import Case
 from ...reports.series_junit import make_verdict_case
 from ...reports.stalls import format_stall_evidence
-from ...reports.survey import format_survey
+from ...reports.survey import format_suite, format_survey
 from ...reports.terminal import format_anomaly, format_blame
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
 from ..api.failures import PROVOKED_BY
 from ..api.formatting import format_count, shorten_path
+from ..api.probes import without_probes
 from ..api.results import Anomaly, Blame, Verdict
 from ..api.spec import Spec
 from ..campaign.coverage import describe_how_to_reach
@@ -52,11 +53,8 @@ from .output import print_models
 from .progress import Progress
 from .search_progress import SearchProgress
 from .series_options import NO_OPTIONS, SeriesOptions, report_start_errors
+from .survey_findings import Described, Details, merge_findings
 from .unused_options import print_warning
-
-Details = list[tuple[str, str]]
-Described = tuple[Finding, str | None, Details]
-"""A finding, its run directory and its labelled lines."""
 
 
 def write_report_if_invalid(outcome: Outcome) -> tuple[str, ...]:
@@ -71,6 +69,7 @@ def explore_application(
     """Run the search of `chaos app --explore` until its first anomaly, and return the exit code."""
     if reason := find_reason_against_branching(spec):
         raise UserError(f"--explore: {reason}: change the test, or remove --explore")
+    spec = without_probes(spec)
     seconds = parse_duration_ms(duration, "--explore") / 1000
     budget = Budget(seconds if series.budget_s is None else min(seconds, series.budget_s))
     journal = series.prepare_journal() if series.identity else None
@@ -103,6 +102,8 @@ def report_exploration(
     if as_json:
         click.echo(msgspec.json.encode(exploration).decode())
     else:
+        if exploration.survey:
+            click.echo(format_survey(exploration.survey) + "\n")
         _print_findings(findings, is_branching=exploration.strategy == "branch")
         if exploration.strategy != "states":
             # The coverage matters only if there is no finding, because it qualifies that result.
@@ -111,14 +112,14 @@ def report_exploration(
             _print_effort(exploration)
         if exploration.crash_states:
             print_state_search(exploration.crash_states)
-            if exploration.crash_states.scope is not None:
-                print_scope(exploration.crash_states.scope)
+        if scope := exploration.merge_scopes():
+            print_scope(scope)
         for name, reason in exploration.untried_patterns.items():
             click.echo(f"pattern {name} was not tried: {reason}")
         print_models([spec])
-        if exploration.survey:
-            click.echo(format_survey(exploration.survey))
-        if exploration.accept:
+        if exploration.suite:
+            click.echo("\n" + format_suite(exploration.suite))
+        elif exploration.accept:
             click.echo(f"if these findings are known, pass --accept {' --accept '.join(exploration.accept)}")
         click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
     code = report_start_errors(start_errors, _compute_exit_code(exploration))
@@ -158,6 +159,8 @@ def write_reports(
     exploration.accept = sorted({*listed, *masked}.union(*(each.signatures for each in states)))
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
+    if exploration.survey:
+        findings = merge_findings(findings, exploration)
     verdict = format_verdict(exploration, failed_starts)
     if untried := exploration.untried_patterns:
         verdict += (
@@ -166,13 +169,18 @@ def write_reports(
     if out is not None:
         from ...reports.exploration import write_search_page  # Jinja takes long to import.
 
-        page = out.resolve() / f"search-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{os.getpid()}.html"
+        page = name_output(out, "search", "html")
         try:
             write_search_page(page, exploration, _format_title(spec), verdict, _add_timelines(findings))
             exploration.page = str(page)
         except OSError as error:
             print_warning(f"cannot write {page}: {error.strerror}")
     return findings, verdict
+
+
+def name_output(out: Path, kind: str, suffix: str) -> Path:
+    """Return a path that replaces no file of the user or of another search."""
+    return out.resolve() / f"{kind}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{os.getpid()}.{suffix}"
 
 
 def _format_title(spec: Spec) -> str:
@@ -220,7 +228,9 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     if states and exploration.strategy == "states":
         return f"unknown: {result}, so increase the budget"
     if untested := exploration.list_untested():
-        return f"unknown: {result}, but no verdict was reached for {', '.join(untested)}"
+        lack = format_count(len(untested), "short run has", "short runs have")
+        advice = ", so increase the budget" if any(each.is_missing for each in untested) else ""
+        return f"unknown: {result}, but {lack} no verdict{advice}"
     if exploration.missed:
         return f"unknown: {result}, but the search never reached {', '.join(exploration.missed)}"
     if exploration.unconfirmed:
@@ -244,9 +254,10 @@ def _print_coverage(exploration: Exploration, spec: Spec) -> None:
 
 def _print_effort(exploration: Exploration) -> None:
     branches = f" with {exploration.branches} branches" if exploration.strategy == "branch" else ""
+    is_short = exploration.survey and not exploration.sequences
     click.echo(
         f"{format_count(exploration.runs, 'run')}{branches} in {exploration.seconds:g} s; "
-        f"{len(exploration.kept)} reached new states"
+        + ("the deeper search tried nothing" if is_short else f"{len(exploration.kept)} reached new states")
         + (f"; {exploration.checked} were checked" if exploration.strategy == "branch" else "")
         + (f"; {exploration.unknown} were inconclusive" if exploration.unknown else "")
     )
@@ -256,8 +267,6 @@ def _print_effort(exploration: Exploration) -> None:
             f"{exploration.sequences} sequences, {rate:.1f} per minute of cluster time "
             f"(without confirmations); clusters at once: {exploration.clusters}"
         )
-    if exploration.scope is not None:
-        print_scope(exploration.scope)
     if exploration.repeats:
         click.echo(f"seen again with a listed cause: {_format_counts(exploration.repeats)}")
     if exploration.unlisted:
@@ -313,7 +322,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         command = "report --markdown" if reproduction.is_minimal else "shrink"
     if exploration.strategy == "branch" and folder and not _load_reduced_run(Path(folder)):
         lines += [("steps", "not reduced completely, so some faults may be unnecessary")]
-    if cell := next((each for each in exploration.survey if each.folder == folder), None):
+    if cell := next((each for each in exploration.short_runs if each.folder == folder), None):
         signature = next(name for name, each in cell.findings.items() if each == finding)
         if not finding.signature and any(signature in each.avoided for each in exploration.survey):
             signature = narrow_signature(signature)

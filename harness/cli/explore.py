@@ -12,6 +12,7 @@ import msgspec
 
 from ..api import registry
 from ..api.errors import StartError, UserError
+from ..api.probes import without_probes
 from ..api.settings import ANY
 from ..api.spec import Spec
 from ..campaign.definition import Test, parse_test_options
@@ -22,18 +23,19 @@ from ..campaign.explore.enumeration.repertoire import build_pattern_runs
 from ..campaign.explore.enumeration.search import EnumeratingSearch
 from ..campaign.explore.patterns import BUNDLED, read_patterns
 from ..campaign.explore.search import Exploration, Search
+from ..campaign.explore.suite_survey import SuiteSurvey
 from ..campaign.explore.survey import Survey
 from ..campaign.explore.untried_patterns import explain_untried
 from ..campaign.journal import is_journal_of_runs
 from ..campaign.probe import can_probe, fit_series, probe_server
 from ..campaign.process_pool import ProcessPool
-from ..campaign.resolution import build_test_from_user_options
+from ..campaign.resolution import Resolution, build_test_from_user_options
 from ..run.planning.plan import resolve_plan
 from ..run.planning.random_settings import mark_random_settings
 from ..run.stored import store
 from . import options
 from .crash_states import plan_state_search, search_states, search_states_beside
-from .exploration import report_exploration, write_report_if_invalid
+from .exploration import name_output, report_exploration, write_report_if_invalid
 from .help_sections import SectionedCommand
 from .programs import DEFAULT_TIMEOUT, build_program_test, explore_program
 from .progress import Progress
@@ -43,6 +45,8 @@ from .survey import search_after_survey
 from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_BUDGET_S = 600
+STATES_START = 2 / 3
+"""The search of crash states needs all cores, so it waits for the short runs, up to this share of time."""
 BRANCHING_DEFAULTS = Test(nemesis=ANY, time_limit_ms=60_000)
 DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
 """The defaults of `--strategy mutate`."""
@@ -134,7 +138,8 @@ def command(
     For an embedded store or a single server, record the file operations, and reopen the store on the states
     that a power loss could leave.
 
-    On an adapter file without --workload, begin with a short run of each main workload under each fault.
+    On an adapter file without --workload, begin with a short run of each main workload under each fault,
+    and write a suite for `chaos ci` that avoids the bugs which they find.
 
     With a program after `--`, run it on the directory {data}, and run each --check on the states that a power
     loss could leave there, and after each disk error that the program could meet.
@@ -145,7 +150,8 @@ def command(
 
     The command writes an HTML page, and prints the anomalies found or else the situations (coverage points)
     that were never reached, with the verdict as its last line. The exit code is 1 if it found an anomaly. It
-    is 3 if every run was inconclusive, or if no mutated run reached the situations that the nemesis targets.
+    is 3 if every run was inconclusive, if a short run has no verdict, or if no mutated run reached the
+    situations that the nemesis targets.
     """
     seconds = DEFAULT_BUDGET_S if series.budget_s is None else series.budget_s
     if program or checks or setup is not None:
@@ -158,7 +164,6 @@ def command(
     is_chosen = strategy is not None
     strategy = _choose_strategy(given, strategy, journal)
     test = build_test_from_user_options(given, DEFAULT_TEST if strategy == "mutate" else BRANCHING_DEFAULTS)
-    asked = options.print_chosen_defaults(test).to_run_spec()
     request = SearchRequest(
         strategy=strategy,
         is_chosen=is_chosen,
@@ -168,10 +173,14 @@ def command(
         pattern_files=pattern_files,
         no_known_patterns=no_known_patterns,
         journal=journal,
+        writes_suite=True,
     )
-    exploration, spec, start_errors = run_search(
-        asked, parse_test_options(given, Test).keys(), seconds, series, request
-    )
+    fields = parse_test_options(given, Test).keys()
+    if request.has_short_runs(test.test, fields):  # They run every workload.
+        choices = tuple(each for each in test.choices if not each.startswith("using --workload"))
+        test = Resolution(test.test, choices, test.warnings)
+    asked = options.print_chosen_defaults(test).to_run_spec()
+    exploration, spec, start_errors = run_search(asked, fields, seconds, series, request)
     return report_exploration(
         exploration, spec, series.as_json, series.out, series=series, start_errors=start_errors
     )
@@ -189,6 +198,16 @@ class SearchRequest(NamedTuple):
     pattern_files: tuple[Path, ...] = ()
     no_known_patterns: bool = False
     journal: Path | None = None
+    writes_suite: bool = False
+
+    def has_short_runs(self, spec: Spec, given: Collection[str]) -> bool:
+        """Return True if this is the search of an adapter's server, and no option narrows it."""
+        is_narrowed = "workload" in given or self.is_chosen or self.runs or self.pattern_files
+        if is_narrowed or self.strategy != "enumerate" or self.executor != LOCAL:
+            return False
+        return (
+            registry.is_adapter_file_path(spec.system) and not registry.load("systems", spec.system).embedded
+        )
 
 
 def run_search(
@@ -198,8 +217,9 @@ def run_search(
 
     Return the result, the test that was searched, and the errors of the clusters that did not start.
     """
-    strategy, is_chosen, runs, keep, executor, pattern_files, no_known_patterns, journal = request
+    strategy, is_chosen, runs, keep, executor, pattern_files, no_known_patterns, journal, _ = request
     out, cores, as_json = series.out, series.jobs, series.as_json
+    asked = without_probes(asked)
     has_workload = "workload" in given
     obstacles: dict[str, str] = {}
     if executor == LOCAL and can_probe(asked):
@@ -263,14 +283,21 @@ def run_search(
                 ).run(executor, 1 if states else cores)
 
             run: Callable[[], Exploration] = search_sequences
-            is_narrowed = has_workload or is_chosen or runs or pattern_files or executor != LOCAL
-            if registry.is_adapter_file_path(spec.system) and not (is_narrowed or plan.system.embedded):
-                survey = Survey(asked, obstacles, limit, out.resolve(), journal)
-                slots = 1 if states or plan.backend.one_at_a_time else cores
-                run = partial(
-                    search_after_survey, survey, slots, partial(search_sequences, survey), progress, display
-                )
-            exploration = search_states_beside(states, run, display) if states else run()
+            survey = None
+            if request.has_short_runs(spec, given):
+                kind = SuiteSurvey if request.writes_suite else Survey
+                survey = kind(asked, obstacles, limit, out.resolve(), journal)
+                slots = 1 if plan.backend.one_at_a_time else cores
+                deeper = partial(search_sequences, survey)
+                suite = name_output(out, "suite", "toml")
+                run = partial(search_after_survey, survey, slots, deeper, progress, display, suite)
+
+            def are_states_due() -> bool:
+                if survey is None or limit.fraction_spent >= STATES_START:
+                    return True
+                return survey.is_over and not survey.loop.is_stopping
+
+            exploration = search_states_beside(states, run, display, are_states_due) if states else run()
         else:
             warn_about_ineffective_flags("--executor --patterns", "with --strategy mutate")
             engine = Engine(

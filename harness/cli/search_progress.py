@@ -32,6 +32,12 @@ class SearchProgress:
         draw_search_progress(self._progress, exploration)
         return should_end and not exploration.reducing
 
+    def tell(self, what: str, stored: str | None) -> None:
+        if not self._quiet:
+            self._progress.clear()
+            place = f": stored {stored}" if stored else ""
+            click.echo(f"chaos: {what} at {self._budget.elapsed_seconds:.0f} s{place}", err=True)
+
     def announce(self, found: Iterable[tuple[Finding, str | None]]) -> bool:
         """Print the findings whose runs are new. A reduction replaces a finding's run with a smaller one."""
         for finding, folder in found:
@@ -39,10 +45,7 @@ class SearchProgress:
             if self._quiet or (finding.identity, folder) in self._announced:
                 continue
             self._announced.add((finding.identity, folder))
-            self._progress.clear()
-            place = f": stored {shorten_path(folder)}" if folder else ""
-            name = finding.signature or finding.name
-            click.echo(f"chaos: found {name} at {self._budget.elapsed_seconds:.0f} s{place}", err=True)
+            self.tell(f"found {finding.signature or finding.name}", folder and shorten_path(folder))
         return self._fail_fast and self._has_found
 
 

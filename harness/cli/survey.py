@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 
 from ..api.errors import UserError
+from ..api.formatting import shorten_path
 from ..campaign.explore.search import Exploration
+from ..campaign.explore.suite_file import write_suite
+from ..campaign.explore.suite_survey import SuiteSurvey
 from ..campaign.explore.survey import Survey
 from .progress import Progress
 from .search_progress import SearchProgress
@@ -18,15 +22,31 @@ def search_after_survey(
     search: Callable[[], Exploration],
     progress: Progress,
     display: SearchProgress,
+    suite: Path,
 ) -> Exploration:
-    """Make the short runs and then the deeper search, and return the result of both."""
+    """Make the short runs and then the deeper search, and return the result of both.
+
+    A `SuiteSurvey` writes its suite to `suite` as soon as that is confirmed, and again after its last run.
+    """
+    seen, is_written = 0, False
 
     def observe() -> bool:
+        nonlocal seen, is_written
         should_end = display.announce(survey.found.values())
-        progress.draw_progress_line(f"{survey.runs} of {len(survey.cells)} short runs finished")
+        if isinstance(survey, SuiteSurvey) and not is_written and seen < len(survey.records):
+            seen, is_written = len(survey.records), survey.has_confirmed_suite()
+            if is_written:
+                write_suite(survey, suite)
+                display.tell("confirmed a suite", shorten_path(suite))
+        extra = sum(each.is_extra or each.is_trial for each in survey.records)
+        progress.draw_progress_line(
+            f"{survey.runs} of {len(survey.cells)} short runs finished"
+            + (f", and {extra} more" * bool(extra))
+        )
         return should_end
 
     survey.run(cores, observe)
+    written = write_suite(survey, suite) if isinstance(survey, SuiteSurvey) else None
     exploration = Exploration(strategy="enumerate", interrupted=survey.loop.interrupted)
     try:
         if not survey.loop.is_stopping:
@@ -36,4 +56,5 @@ def search_after_survey(
             raise
         print_warning(f"the deeper search has ended: {error}")
     survey.add_to(exploration)
+    exploration.suite = written
     return exploration

@@ -72,7 +72,8 @@ class _Sampler:
             failure = control.observation.failure
             what = control.doubt or (failure.describe() if failure else "it returns wrong data")
             self._doubt(
-                f"the store does not work on a complete copy of its files in another directory: {what}"
+                f"the store fails on a complete copy of its files: {what}. Either it acknowledges writes "
+                "before they reach a file, or it does not work in another directory"
             )
         return False
 

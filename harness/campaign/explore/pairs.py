@@ -41,6 +41,22 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
         return [f"{name}={'|'.join(values)}" for name, values in selected.items() if values]
 
 
+def merge_scopes(scopes: Sequence[Scope], faults: Iterable[str] = ()) -> Scope:
+    """Return the scope of several searches together, and of a further run for each of `faults`."""
+    counts = Counter(faults)
+    values: dict[str, Counter[str]] = {}
+    for scope in scopes:
+        counts.update(scope.faults)
+        for name, each in scope.values.items():
+            values.setdefault(name, Counter()).update(each)
+    return Scope(
+        faults=dict(counts),
+        values={name: dict(each) for name, each in values.items()},
+        pairs=sum(each.pairs for each in scopes),
+        tried_pairs=sum(each.tried_pairs for each in scopes),
+    )
+
+
 class PairCoverage:
     """Counts what the runs of a search have tried, and chooses values and kinds of fault that add a pair.
 

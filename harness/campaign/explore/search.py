@@ -5,12 +5,11 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 from itertools import count
-from typing import Literal
 
 import msgspec
 
 from ...api.schedule import Schedule
-from ...api.settings import ANY, Value
+from ...api.settings import ANY
 from ...api.spec import Spec
 from ...run.planning.plan import resolve_plan
 from ...run.stored.reproduction import Reproduction
@@ -20,13 +19,16 @@ from ..engine import Budget, Engine, delete_run_directory
 from ..journal import hash_run_spec_and_chaos_version
 from ..runs import Finding, RunLine
 from ..tally import Tally
+from .cells import Cell as Cell
 from .mutations import mutate_schedule
-from .pairs import Scope
+from .pairs import Scope, merge_scopes
 from .patterns import Pattern
 from .points import Point, get_coverage_point_names, reached_points
 
 FRESH_SEED_FRACTION = 0.3
 """The fraction of runs that use a new seed. Mutations alone would stay close to their starting points."""
+STEPS = {"partition": "isolate", "power-all": "power"}
+"""The step that a short run has tried, if its fault has another name."""
 
 
 class KeptRun(msgspec.Struct, frozen=True):
@@ -46,39 +48,19 @@ class CoverageSample(msgspec.Struct, frozen=True):
     situations: int
 
 
-class Cell(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of one workload under one fault, in the short runs that begin a search."""
+class WrittenSuite(msgspec.Struct, frozen=True, kw_only=True):
+    """The suite of plain tests with which the search of an adapter ends."""
 
-    search: str = ""
-    workload: str
-    fault: str
-    status: Literal["passed", "accepted", "failed", "unknown", "not run"] = "not run"
-    reason: str = ""
-    findings: dict[str, Finding] = {}
-    """The findings by signature."""
-    folder: str = ""
-    command: str = ""
-    unrecovered: bool = False
-    accepted: list[str] = []
-    """The signatures of the anomalies that `--accept` has allowed."""
-    without: dict[str, Value] = {}
-    """The settings that turn off options of the workload in this run."""
-    is_trial: bool = False
-    """True if the run repeats a failure with fewer options. It has no place in the table."""
-    is_partial: bool = False
-    """True if an anomaly has ended the run early, so that others may be missing."""
-    trigger: str = ""
-    """Names the options that provoke the failure, with the evidence."""
-    avoided: list[str] = []
-    """The signatures that disappear without those options."""
-    options: list[str] = []
-    """Those options, once the trials have narrowed them down."""
-    masked: list[str] = []
-    """The signatures of the wrong replies that the findings may explain."""
-
-    @property
-    def signatures(self) -> frozenset[str]:
-        return frozenset((*self.findings, *self.accepted, *self.masked))
+    path: str
+    tests: int
+    confirmed: int
+    """The number of tests that have passed with two seeds."""
+    omissions: list[tuple[str, str]]
+    """A sentence for each omission, and the command that shows its reason."""
+    is_settled: bool
+    """False if further runs might have kept more tests."""
+    causes: dict[str, str]
+    """Maps the directory of each failed short run to that of the run which stands for its omission."""
 
 
 class Exploration(msgspec.Struct, kw_only=True):
@@ -149,6 +131,9 @@ class Exploration(msgspec.Struct, kw_only=True):
     """The path of the search's HTML page."""
     survey: list[Cell] = []
     """The short runs with which the search of an adapter began."""
+    extra_runs: list[Cell] = []
+    """The short runs that have shaped and confirmed the suite."""
+    suite: WrittenSuite | None = None
     accept: list[str] = []
     """The signatures that accept all findings."""
 
@@ -173,13 +158,20 @@ class Exploration(msgspec.Struct, kw_only=True):
         self.seconds = round(budget.elapsed_seconds, 2)
         self.never = [name for name in situations if name not in self.reached]
 
-    def list_untested(self) -> list[str]:
-        """Return the workloads whose short runs with faults, or without, were all inconclusive."""
-        statuses: dict[str, set[str]] = {}
-        for cell in (each for each in self.survey if each.status != "not run"):
-            name = f"{cell.workload} {'without' if cell.fault == 'none' else 'under'} faults"
-            statuses.setdefault(name, set()).add(cell.status)
-        return [name for name, each in statuses.items() if each == {"unknown"}]
+    @property
+    def short_runs(self) -> list[Cell]:
+        return [*self.survey, *self.extra_runs]
+
+    def merge_scopes(self) -> Scope | None:
+        """Return what the short runs, the crash states and the sequences have tried together."""
+        states = self.crash_states.scope if self.crash_states and self.strategy != "states" else None
+        scopes = [each for each in (self.scope, states) if each]
+        made = (each for each in self.short_runs if each.has_faults and (each.has_passed or each.has_failed))
+        return merge_scopes(scopes, (STEPS.get(x.fault, x.fault) for x in made)) if scopes else None
+
+    def list_untested(self) -> list[Cell]:
+        """Return the runs of the table that are possible, but have no verdict."""
+        return [x for x in self.survey if not x.is_trial and (x.is_missing or x.status == "unknown")]
 
     @property
     def is_conclusive(self) -> bool:

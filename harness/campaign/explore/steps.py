@@ -6,6 +6,7 @@ Targets are roles instead of node names, so sequences that differ only in node n
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -118,6 +119,26 @@ class Step(NamedTuple):
 
 
 Steps = tuple[Step, ...]
+
+
+def describe_steps(steps: Steps, nodes: int) -> list[str]:
+    """Describe a sequence. A single server has no roles, and no first or last node."""
+    if nodes != 1 or is_burst(steps):
+        return [step.describe() for step in steps]
+    texts = []
+    unhealed: list[Primitive] = []
+    for step in steps:
+        if step.name == HEAL and unhealed:
+            hit = unhealed.pop(-1 if step.target == NEWEST else 0)
+            is_held = hit.kind in ("pause", "stall-disk")
+            texts.append("restart it" if hit.restarts else "resume it" if is_held else "end that fault")
+            continue
+        unhealed += [step.primitive] * step.primitive.lasts
+        text = step._replace(target="all").describe() if step.name in PRIMITIVES else step.describe()
+        texts.append(
+            re.sub(r"(disk|power|clock) of all nodes", r"\1", text).replace("all nodes", "the server")
+        )
+    return texts
 
 
 def is_burst(steps: Steps) -> bool:

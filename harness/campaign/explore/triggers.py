@@ -5,13 +5,13 @@ The next step follows from the finished runs alone, so a resumed search repeats 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from ...api.formatting import format_count
 from ...api.settings import Value, format_setting_value
 from ...run.planning.plan import Plan, list_declared_settings
-from .search import Cell
+from .cells import Cell
 
 MIN_CONFIRMATIONS = 3
 Options = frozenset[str]
@@ -35,6 +35,26 @@ def list_options(plan: Plan, fixed: Collection[str]) -> dict[str, Value]:
         for each in list_declared_settings(plan.system, plan.workload)
         if each.off is not None and each.name not in fixed and plan.spec.config[each.name] != each.off
     }
+
+
+def select_own(workload: str, options: Iterable[str]) -> Options:
+    """Return the options that only this workload has, such as its ways to abort a transaction."""
+    return Options(each for each in options if each.startswith(f"{workload}."))
+
+
+def choose_next_trial(workload: str, options: Sequence[str], failure: frozenset[str], trials: Trials) -> Step:
+    """Return the step of `choose_step`, but try the workload's own options first, as the likeliest."""
+    step = choose_step(options, failure, trials)
+    own = select_own(workload, options)
+    if not (own and step.cured):
+        return step
+    if own not in trials:
+        return step._replace(trial=own)
+    found = trials[own]
+    if found is None or found & step.cured:
+        return step
+    within = {off: each for off, each in trials.items() if off <= own}
+    return choose_step([each for each in options if each in own], failure, within)
 
 
 def choose_step(options: Sequence[str], failure: frozenset[str], trials: Trials) -> Step:

@@ -19,7 +19,7 @@ from chaos_harness.reports.survey import build_table, list_notes
 
 
 @pytest.mark.long
-def test_each_supported_workload_meets_each_fault_within_its_share_of_the_budget(tmp_path):
+def test_each_supported_workload_meets_each_fault(tmp_path):
     file = tmp_path / "broker.toml"
     file.write_text('protocol = "kafka"\nstart = "true {port}"\nservices.s3.start = "true {port}"')
     now = [0]
@@ -36,8 +36,8 @@ def test_each_supported_workload_meets_each_fault_within_its_share_of_the_budget
     heading, *rows = build_table(list(survey.cells.values()))
     assert heading[1:7] == ["none", "kill", "no s3", "partition", "lost-responses", "pause"]
     assert [row[:2] for row in rows[:2]] == [["produce", "passed"], ["txn", "not run"]]
-    now[0] = 67
-    assert survey.propose(may_run=True) is None
+    now[0] = 99
+    assert survey.propose(may_run=True) is not None
 
 
 @pytest.mark.long

@@ -65,19 +65,19 @@ def test_search_needs_a_verdict_under_a_fault(status, deeper):
 
 
 @pytest.mark.parametrize(
-    ("statuses", "untested"),
-    [
-        (("passed", "unknown", "passed"), []),
-        (("passed", "unknown", "not run"), ["txn under faults"]),
-        (("unknown", "passed", "passed"), ["txn without faults"]),
-    ],
+    ("status", "reason", "is_conclusive"),
+    [("passed", "", True), ("unknown", "slow", False), ("not run", "", False), ("not run", "no API", True)],
 )
-def test_one_workload_does_not_pass_for_an_inconclusive_one(statuses, untested):
-    pairs = zip(("none", "kill", "pause"), statuses, strict=True)
-    cells = [Cell(workload="txn", fault=fault, status=status) for fault, status in pairs]
-    other = Cell(workload="produce", fault="kill", status="passed")
-    exploration = Exploration(strategy="enumerate", survey=[other, *cells])
-    assert (exploration.list_untested(), exploration.is_conclusive) == (untested, not untested)
+def test_each_possible_short_run_needs_a_verdict(status, reason, is_conclusive):
+    passed = Cell(workload="produce", fault="kill", status="passed")
+    cells = [
+        passed,
+        replace(passed, workload="txn"),
+        Cell(workload="txn", fault="pause", status=status, reason=reason),
+    ]
+    assert (
+        Exploration(strategy="enumerate", survey=cells, sequences=9, runs=12).is_conclusive == is_conclusive
+    )
 
 
 @pytest.mark.real
@@ -86,7 +86,7 @@ def test_accepted_loss_at_a_power_failure_does_not_hide_one_at_a_kill(gate, tmp_
     monkeypatch.setattr(explore, "plan_state_search", lambda *_, **__: None)
     monkeypatch.setattr(explore.EnumeratingSearch, "run", lambda *_: Exploration(strategy="enumerate"))
     monkeypatch.setattr(survey, "MAIN_WORKLOADS", ("write-once",))
-    monkeypatch.setattr(survey, "_list_runs", list_runs)
+    monkeypatch.setattr(survey, "list_runs", list_runs)
     shutil.copy(STORE, tmp_path / "store.py")
     start = f"{sys.executable} store.py {{host}} {{port}} store.db"
     keys = ('explore = "10m"', "rate = 100", 'settings = { "probe.timeout.ms" = 2000 }')

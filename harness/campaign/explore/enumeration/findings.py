@@ -13,7 +13,7 @@ from ...runs import Finding
 from ..causes import MAX_CAUSES, is_repeat, may_stand_for, shows_again
 from ..journal import BatchRecord
 from ..search import Exploration
-from ..steps import PRIMITIVES, Steps, list_fault_kinds
+from ..steps import PRIMITIVES, Steps, describe_steps, list_fault_kinds
 from .jobs import Sighting
 
 
@@ -78,7 +78,7 @@ class Findings:
                 run.unlisted.append(finding.identity)
             elif finding.signature or not _is_covered(finding, new):
                 new.append(sighting)
-                steps = [[step.describe() for step in each] for each in batch[: sighting.begun]]
+                steps = [describe_steps(each, run.nodes) for each in batch[: sighting.begun]]
                 unreduced = Reproduction(finding.name, steps, runs=0, hits=0, is_minimal=False)
                 run.found.append((finding, folder, unreduced))
                 run.causes.append(list_fault_kinds(suspects[0]) if sighting.suspects and batch else kinds)

@@ -15,6 +15,7 @@ from ....run.stored.reproduction import Reproduction, write_reproduction
 from ...runs import Finding
 from ..causes import shows_again
 from ..grammar import Repertoire
+from ..steps import describe_steps
 from ..worker_process import is_stopping
 from .jobs import JobResult, Sighting, build_job, run_job
 from .reduction import Reduced, Sequences, reduce_batch
@@ -60,7 +61,7 @@ def run_reduction(job: ReductionJob) -> ReductionResult:
     reduced = reduce_batch(job.batch, job.sighting.suspects, attempts.show_anomaly, attempts.may_continue)
     reproduction = Reproduction(
         anomaly=job.sighting.finding.name,
-        sequences=[[step.describe() for step in steps] for steps in reduced.sequences],
+        sequences=[describe_steps(steps, job.repertoire.nodes) for steps in reduced.sequences],
         runs=reduced.runs,
         hits=reduced.hits,
         is_minimal=reduced.is_minimal,

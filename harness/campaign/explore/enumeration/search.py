@@ -26,7 +26,7 @@ from ..loop import SearchLoop, Task
 from ..patterns import Pattern
 from ..reduction import get_reduction_seconds
 from ..search import Exploration, KeptRun
-from ..steps import list_fault_kinds, list_fault_names
+from ..steps import describe_steps, list_fault_kinds, list_fault_names
 from ..variants import SIZES, Choice, Variants
 from ..workers import open_job_executor
 from . import bursts
@@ -305,7 +305,7 @@ class EnumeratingSearch:
             exploration.unrecovered = exploration.unrecovered or record.unknown
         if record.unknown is None or record.found:
             self._variants.coverage.record(record.values, record.list_faults())
-        tried = [", then ".join(step.describe() for step in steps) for steps, _ in record.sequences]
+        tried = [", then ".join(describe_steps(steps, record.nodes)) for steps, _ in record.sequences]
         exploration.count(tried, record.situations, record.patterns)
         exploration.add_configured(record.configured_patterns)
         check_s = record.overhead_s - record.start_s

@@ -1,0 +1,187 @@
+"""The short runs of `chaos explore`, which also shape and confirm a suite. Those of the suite come first."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from ...api import registry
+from ...api.failures import IMPOSSIBLE_REPLY
+from ...api.log_settings import FINAL_CONTRACT
+from ...api.settings import Value
+from ...api.spec import Spec
+from ...api.stated_guarantee import ISOLATION, get_stated
+from ...run.planning.plan import resolve_plan
+from ..definition import ISOLATION as CHECKED_MODEL
+from ..engine import Budget
+from .cells import CALM, CONTROL, Cell
+from .omissions import STORING, Draft, Omission, Request, Row, Settings, draft_suite, request_control
+from .short_runs import Job
+from .survey import Survey
+from .triggers import Options, select_own
+from .variants import get_fixed_settings
+
+WEAKER_LEVELS = ("snapshot-isolation", "read-committed")
+
+
+class SuiteSurvey(Survey):
+    """Makes the runs of the table, and those that `draft_suite` asks for."""
+
+    def __init__(
+        self, spec: Spec, obstacles: Mapping[str, str], budget: Budget, root: Path, journal: Path | None
+    ) -> None:
+        super().__init__(spec, obstacles, budget, root, journal)
+        self._running: list[Request] = []
+        self._weaker = {name: _list_weaker_guarantees(row[CALM]) for name, row in self._specs.items()}
+        self._checks_contract = {
+            name
+            for name, row in self._specs.items()
+            if resolve_plan(row[CALM]).spec.config.get(FINAL_CONTRACT.name)
+            and FINAL_CONTRACT.name not in spec.settings
+        }
+
+    def draft(self) -> Draft:
+        """Return the suite that follows from the runs so far."""
+        avoided = self._omitted.union(*map(self._widen_trigger, self._triggers))
+        rows = {name: Row(list(row), self._list_choices(name, avoided)) for name, row in self._specs.items()}
+        draft = draft_suite(rows, self._list_runs())
+        draft.omissions[:0] = self._list_turned_off(draft)
+        return draft
+
+    def has_confirmed_suite(self) -> bool:
+        draft = self.draft()
+        return bool(draft.entries) and draft.is_confirmed and not self._unsettled
+
+    def build_spec(self, workload: str, fault: str, settings: Settings) -> Spec:
+        row = self._specs[workload]
+        if fault == CONTROL:
+            spec = replace(next(x for name, x in row.items() if name != CALM), nemesis=CALM, schedule=None)
+        else:
+            spec = row[fault]
+        if fault == CALM and self._find_broken_contract():
+            settings = {**settings, FINAL_CONTRACT.name: False}
+        return replace(spec, settings={**spec.settings, **settings})
+
+    def _widen_trigger(self, workload: str) -> Options:
+        """Return the options that provoke a failure, and their like, which may do so more rarely."""
+        options = self._triggers[workload].options
+        own = select_own(workload, self._options[workload])
+        return options | own if options & own else options
+
+    def _list_choices(self, workload: str, avoided: Options) -> list[Settings]:
+        first, plain = self._get_settings(workload, avoided), self._options[workload]
+        weaker = [{**plain, **each} for each in self._weaker[workload]]
+        return [first, *([plain] if plain != first else []), *weaker]
+
+    def _list_turned_off(self, draft: Draft) -> Iterator[Omission]:
+        for workload in self._triggers:
+            options = self._widen_trigger(workload)
+            if any(options & each.keys() for each in draft.settings.values()):
+                settings = self._get_settings(workload, options)
+                yield Omission(self.cells[workload, CALM], workload, settings=settings)
+        if cell := self._find_broken_contract():
+            yield Omission(cell, cell.workload, settings={FINAL_CONTRACT.name: False})
+
+    def _list_failed_checks(self, run: Cell) -> set[str]:
+        """Return the signatures of the contract checks that have failed in a run of the table."""
+        if run.fault != CALM or run.workload not in self._checks_contract:
+            return set()
+        replies = {x for x in (*run.findings, *run.masked) if x.startswith(f"{IMPOSSIBLE_REPLY}:")}
+        return replies - {*run.accepted, *self._cured}
+
+    def _find_broken_contract(self) -> Cell | None:
+        return next((each for each in self.records if self._list_failed_checks(each)), None)
+
+    def _list_runs(self) -> list[Cell]:
+        """Return the finished runs, as if they had made no contract checks.
+
+        A wrong reply that is seen again without those checks was none of them.
+        """
+        first = self._find_broken_contract()
+        later = self.records[self.records.index(first) + 1 :] if first else []
+        others = {signature for x in later if x.is_extra or x.has_faults for signature in x.findings}
+        return [
+            replace(each, status="passed")
+            if each.findings and each.findings.keys() <= self._list_failed_checks(each) - others
+            else each
+            for each in self.records
+        ]
+
+    def _take_job(self) -> Job | None:
+        draft = self.draft()
+        tests = [(each.workload, each.fault) for each in draft.entries]
+        waiting_rows = {each.workload for each in draft.questions if each.fault in (CALM, CONTROL)}
+        ready = [x for x in self._list_ready() if x.cell.fault == CALM or x.cell.workload not in waiting_rows]
+        table = [each for each in ready if each.cell.has_faults]
+        # Narrowing down a workload's own options changes nothing in the suite.
+        idle = [each for each in ready if each.cell.is_trial and self._has_own_trigger(each.cell.workload)]
+        runs = self._list_runs()
+        failures = (each for each in runs if each.has_failed and each.has_faults)
+        controls = [request for each in failures if (request := request_control(each, runs))]
+        order: list[Job | Request] = [
+            *(each for each in ready if each.cell.fault == CALM and each not in idle),
+            *draft.questions,
+            *sorted(
+                (each for each in table if (each.cell.workload, each.cell.fault) in tests),
+                key=lambda each: each.cell.workload not in STORING,
+            ),
+            *draft.confirmations,
+            *sorted(table, key=lambda each: draft.omits(each.cell.workload, each.cell.fault)),
+            *controls,
+            *idle,
+        ]
+        for each in order:
+            if isinstance(each, Job):
+                self._waiting.remove(each)
+                return self._adapt_job(each, draft)
+            if each not in self._running and each.workload not in self._unsettled:
+                self._running.append(each)
+                return self._build_job(each)
+        return None
+
+    def _has_own_trigger(self, workload: str) -> bool:
+        options = self._triggers[workload].options if workload in self._triggers else Options()
+        return bool(options) and options == select_own(workload, options)
+
+    def _adapt_job(self, job: Job, draft: Draft) -> Job:
+        workload = job.cell.workload
+        if job.cell.is_trial:
+            return job
+        if job.cell.fault == CALM or workload not in draft.settings:
+            return self._turn_off(job, self._avoided)
+        settings = dict(draft.settings[workload])
+        spec = self.build_spec(workload, job.cell.fault, settings)
+        return replace(job, cell=replace(job.cell, without=settings), spec=spec)
+
+    def _build_job(self, request: Request) -> Job:
+        workload, fault, settings, seed_offset = request
+        cell = Cell(
+            search=self._journal.search,
+            workload=workload,
+            fault=fault,
+            without=dict(settings),
+            seed_offset=seed_offset,
+            is_extra=True,
+        )
+        spec = self.build_spec(workload, fault, settings)
+        return Job(cell, replace(spec, seed=spec.seed + seed_offset), str(self._root))
+
+    def apply(self, record: Cell) -> None:
+        request = Request(record.workload, record.fault, record.without, record.seed_offset)
+        if record.is_extra and request in self._running:
+            self._running.remove(request)
+        super().apply(record)
+
+
+def _list_weaker_guarantees(spec: Spec) -> list[dict[str, Value]]:
+    """Return the weaker isolation levels of a workload with transactions, unless the user has given one."""
+    if all(each.name != CHECKED_MODEL for each in registry.load("workloads", spec.workload).settings):
+        return []
+    plan = resolve_plan(spec)
+    fixed = get_fixed_settings(spec, plan)
+    is_stated = get_stated(plan.spec.config, ISOLATION) or fixed.keys() & {"isolation", CHECKED_MODEL}
+    if is_stated or ISOLATION.name not in plan.spec.config:
+        return []
+    return [{ISOLATION.name: level} for level in WEAKER_LEVELS]

@@ -1,0 +1,80 @@
+"""Turns the anomalies of an adapter's search into one finding for each distinct failure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from ..api.formatting import shorten_path
+from ..campaign.explore.cells import Cell
+from ..campaign.explore.search import Exploration
+from ..campaign.runs import Finding
+from ..faults.implied_kinds import includes_kinds
+from ..run.checking.signatures import list_faults
+from ..run.stored import store
+
+Details = list[tuple[str, str]]
+Described = tuple[Finding, str | None, Details]
+"""A finding, its run directory and its labelled lines."""
+
+
+def merge_findings(findings: Sequence[Described], exploration: Exploration) -> list[Described]:
+    """Merge the anomalies of one run, and the runs that one omission of the suite avoids.
+
+    The first of each group stands for it, and lists the others.
+    """
+    causes = exploration.suite.causes if exploration.suite else {}
+    cells = {each.folder: each for each in exploration.short_runs if each.folder}
+    groups: dict[object, list[Described]] = {}
+    for at, each in enumerate(findings):
+        groups.setdefault(causes.get(each[1] or "", each[1]) or at, []).append(each)
+    merged = []
+    for cause, group in groups.items():
+        (finding, folder, details), *others = sorted(group, key=lambda each: each[1] != cause)
+        names: dict[str | None, dict[str, None]] = {}
+        for other, place, _ in others:
+            names.setdefault(place, {})[other.name] = None
+        names.get(folder, {}).pop(finding.name, None)
+        also = [
+            ("also", _describe_others(list(x), cells.get(place or ""), place != folder))
+            for place, x in names.items()
+            if x
+        ]
+        signatures = dict.fromkeys(line for *_, lines in group for line in lines if line[0] == "signature")
+        rest = [line for line in details if line[0] != "signature"]
+        if cell := cells.get(folder or ""):
+            rest = [*_describe_cell(cell), *rest]
+        elif folder and (known := _find_failed_restart(Path(folder), exploration.survey)):
+            note = f"{known.workload} fails under {known.fault} alone, which may explain this run too"
+            rest = [("note", note), *(("ran" if label == "cause" else label, text) for label, text in rest)]
+        merged.append((finding, folder, [*also, *signatures, *rest]))
+    return merged
+
+
+def _describe_others(names: Sequence[str], cell: Cell | None, is_other_run: bool) -> str:
+    if not (cell and is_other_run):
+        return f"{', '.join(names)} in the same run"
+    faults = f"with {cell.fault}" if cell.has_faults else "without faults"
+    return f"{', '.join(names)} in {cell.workload} {faults}: {shorten_path(cell.folder)}"
+
+
+def _describe_cell(cell: Cell) -> Iterator[tuple[str, str]]:
+    if not cell.has_faults:
+        yield "fault", f"none: {cell.workload} fails without faults"
+    elif cell.control == "passed":
+        yield "fault", f"{cell.fault}: the same run of {cell.workload} passed without it"
+    elif cell.control == "failed":
+        yield "fault", f"the run had {cell.fault}, but {cell.workload} also fails without faults"
+    else:
+        yield "fault", f"the run had {cell.fault}, but was not repeated without it"
+    if cell.trigger:
+        yield "option", cell.trigger
+
+
+def _find_failed_restart(folder: Path, cells: Sequence[Cell]) -> Cell | None:
+    """Return a short run that fails for a restart which a run with further faults has too."""
+    if not (folder / store.SPEC).exists():  # The run of a resumed search may have been deleted.
+        return None
+    kinds = list_faults(store.read_run_history(folder)).keys()
+    failed = (each for each in cells if each.control == "passed" and each.fault in ("stop", "kill"))
+    return next((x for x in failed if includes_kinds(kinds, [x.fault]) and kinds - {x.fault}), None)
