@@ -40,12 +40,14 @@ class SearchProgress:
 
     def announce(self, found: Iterable[tuple[Finding, str | None]]) -> bool:
         """Print the findings whose runs are new. A reduction replaces a finding's run with a smaller one."""
+        names: dict[str | None, dict[str, None]] = {}
         for finding, folder in found:
             self._has_found = True
-            if self._quiet or (finding.identity, folder) in self._announced:
-                continue
-            self._announced.add((finding.identity, folder))
-            self.tell(f"found {finding.signature or finding.name}", folder and shorten_path(folder))
+            if (finding.identity, folder) not in self._announced:
+                self._announced.add((finding.identity, folder))
+                names.setdefault(folder, {})[finding.identity] = None
+        for folder, each in names.items():
+            self.tell(f"found {', '.join(each)}", folder and shorten_path(folder))
         return self._fail_fast and self._has_found
 
 

@@ -54,6 +54,10 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
         return frozenset((*self.findings, *self.accepted, *self.masked))
 
     @property
+    def place(self) -> tuple[str, str]:
+        return self.workload, self.fault
+
+    @property
     def has_faults(self) -> bool:
         return self.fault not in (CALM, CONTROL)
 

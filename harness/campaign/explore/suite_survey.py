@@ -17,7 +17,7 @@ from ...run.planning.plan import resolve_plan
 from ..definition import ISOLATION as CHECKED_MODEL
 from ..engine import Budget
 from .cells import CALM, CONTROL, Cell
-from .omissions import STORING, Draft, Omission, Request, Row, Settings, draft_suite, request_control
+from .omissions import Draft, Omission, Request, Row, Settings, draft_suite, request_control
 from .short_runs import Job
 from .survey import Survey
 from .triggers import Options, select_own
@@ -124,11 +124,11 @@ class SuiteSurvey(Survey):
             *(each for each in ready if each.cell.fault == CALM and each not in idle),
             *draft.questions,
             *sorted(
-                (each for each in table if (each.cell.workload, each.cell.fault) in tests),
-                key=lambda each: each.cell.workload not in STORING,
+                (each for each in table if each.cell.place in tests),
+                key=lambda each: tests.index(each.cell.place),
             ),
             *draft.confirmations,
-            *sorted(table, key=lambda each: draft.omits(each.cell.workload, each.cell.fault)),
+            *sorted(table, key=lambda each: draft.omits(*each.cell.place)),
             *controls,
             *idle,
         ]

@@ -146,8 +146,8 @@ class Survey:
 
     def _enter(self, record: Cell) -> None:
         """Put a run into the table or among the trials, and queue the run that follows from it."""
-        place = record.workload, record.fault
-        self._waiting = [each for each in self._waiting if (each.cell.workload, each.cell.fault) != place]
+        place = record.place
+        self._waiting = [each for each in self._waiting if each.cell.place != place]
         if record.is_trial:
             self._trials.append(record)
         else:
