@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from collections.abc import Iterable, Iterator
 
 import click
+import msgspec
 from msgspec.structs import replace
 
 from ..api.formatting import shorten_path
@@ -13,24 +15,30 @@ from ..campaign.ci.entries import Session, SuiteEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import AdapterSearch, Test
 from ..campaign.engine import Engine
-from ..campaign.probe import can_probe, fit_series
+from ..campaign.probe import Probe, can_probe, fit_series
 from ..campaign.search_decision import decide_search
 from ..run.planning.config_parsing import parse_duration_ms
 from .exploration import write_reports
 from .explore import BRANCHING_DEFAULTS, SearchRequest, run_search
 from .series_options import SeriesOptions
 
-SHOWN_LABELS = ("signature", "cause", "blame", "note", "steps", "repeat", "next")
+SHOWN_LABELS = ("signature", "also", "fault", "cause", "blame", "note", "steps", "repeat", "next")
 
 
-def fit_test(test: Test, engine: Engine) -> Test:
-    """Return the test with the settings that its workload needs on the server, and print them."""
-    if engine.budget.is_exhausted or not can_probe(test):
-        return test
-    probe = fit_series(test.to_run_spec())
-    for choice in probe.choices:
-        click.echo(f"test '{test.name}': {choice}", err=True)
-    return replace(test, settings=probe.spec.settings)
+def fit_tests(tests: Iterable[Test], engine: Engine) -> Iterator[Test]:
+    """Yield the tests with the settings that their workloads need on the server, and print these."""
+    probes: dict[bytes, Probe] = {}
+    for test in tests:
+        if engine.budget.is_exhausted or not can_probe(test):
+            yield test
+            continue
+        # Each probe starts a cluster, so the tests that differ only in their faults share one.
+        spec = test.to_run_spec()
+        key = msgspec.json.encode(replace(spec, nemesis="none", schedule=None, seed=0, time_limit_ms=0))
+        probe = probes[key] = probes.get(key) or fit_series(spec)
+        for choice in probe.choices:
+            click.echo(f"test '{test.name}': {choice}", err=True)
+        yield replace(test, settings=probe.spec.settings)
 
 
 class ServerSearch(SuiteEntry):

@@ -16,7 +16,7 @@ from ..campaign.ci.searches import run_search_of_test
 from ..campaign.ci.suite import Suite, Test
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine
-from .ci_adapters import fit_test
+from .ci_adapters import fit_tests
 from .progress import Progress
 
 
@@ -38,7 +38,7 @@ class SeedTests(SuiteEntry):
     def run(self, session: Session) -> Iterator[SuiteTestResult]:
         engine = session.engine
         with self.pool:
-            tests = tuple(fit_test(test, engine) for test in self.tests)
+            tests = tuple(fit_tests(self.tests, engine))
             runner = SuiteRunner(self.suite, tests, engine, self._show_progress, report_or_remove)
             yield from runner.replay_regression_corpus(self.corpus)
             yield from runner.run()

@@ -11,6 +11,7 @@ from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.campaign.ci import searches
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.probe import Probe
 from chaos_harness.harness.campaign.process_pool import ProcessPool
 from chaos_harness.harness.campaign.runs import sketch_run
 from chaos_harness.harness.cli import ci, ci_adapters, ci_audits, ci_programs
@@ -94,3 +95,12 @@ def test_a_key_that_a_simulated_search_ignores_causes_a_warning(key):
     resolutions = []
     load_suite(Path("chaos.toml"), resolutions.append)
     assert [f"{key} has no effect" in each for each in resolutions[0].warnings] == [True]
+
+
+def test_tests_that_differ_only_in_their_faults_share_one_probe_of_the_server(monkeypatch):
+    probed = []
+    monkeypatch.setattr(ci_adapters, "fit_series", lambda spec: probed.append(spec) or Probe(spec, [], {}))
+    pairs = [("register", "none"), ("register", "kill"), ("counter", "kill")]
+    entry = '[[tests]]\nname = "{0} {1}"\nsystem = "store.toml"\nworkload = "{0}"\nnemesis = "{1}"\n'
+    assert run_suite("".join(entry.format(*pair) for pair in pairs))[0] == 0
+    assert [spec.workload for spec in probed] == ["register", "counter"]
