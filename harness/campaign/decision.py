@@ -1,7 +1,7 @@
 """The decision of a series of runs, which every command, pytest and the Python API share.
 
 A series fails if a requirement is disproved, passes if all are proved, and is `unknown` otherwise. The front
-ends differ only in their `Requirements`, which docs/guides/verdicts.md lists.
+ends differ only in their `Requirements`, which docs/reference/features.md lists.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ..api.history.history import History
-from ..api.impact import END_TO_END, FaultSpan, Impact, Latency, Outage
+from ..api.impact import END_TO_END, NO_READS, FaultSpan, Impact, Latency, Outage
 from ..api.probes import Probing, Wait
 from ..histories.fault_intervals import find_fault_intervals, label_fault
 from .latency import MIN_SAMPLES, Samples
@@ -112,6 +112,8 @@ def collect_requests(requests: Sequence[Request], span: Span) -> Evidence:
         waits = [request.wait for request in requests if request.kind == kind]
         if any(wait.done is not None for wait in waits):
             backlogs[name] = Backlog(waits, span)
+        elif kind == READ and not waits:
+            unmeasured[name] = NO_READS
         else:
             unmeasured[name] = f"there were no probes, and no {kind} of the workload succeeded"
     return Evidence(span, backlogs, (), unmeasured)
