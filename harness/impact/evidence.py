@@ -71,7 +71,7 @@ def get_kinds(context: CheckContext) -> Mapping[str, str]:
 
 def _follow_inputs(history: History, context: CheckContext, workload: Workload, span: Span) -> Backlog | None:
     """Return the inputs of a group, a transaction or a pipeline, or None if the workload has none."""
-    visible = None
+    visible: dict[str, int] | None = None
     if workload.result_topics:
         if context.probing is None or "reads" in context.probing.unmeasured:
             return None
