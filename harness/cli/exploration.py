@@ -29,13 +29,14 @@ from ..api.results import Anomaly, Blame, Verdict
 from ..api.spec import Spec
 from ..campaign.coverage import describe_how_to_reach
 from ..campaign.engine import Budget
-from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
+from ..campaign.exit_codes import INTERRUPTED
 from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
 from ..campaign.explore.causes import MAX_CAUSES
 from ..campaign.explore.pairs import Scope
 from ..campaign.explore.search import Exploration
 from ..campaign.explore.triggers import list_confirmed
 from ..campaign.runs import Finding, describe_unrecovered_run
+from ..campaign.search_decision import decide_search
 from ..explain import needed_steps
 from ..run.checking.signatures import (
     NO_FAULT,
@@ -122,7 +123,8 @@ def report_exploration(
         elif exploration.accept:
             click.echo(f"if these findings are known, pass --accept {' --accept '.join(exploration.accept)}")
         click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
-    code = report_start_errors(start_errors, _compute_exit_code(exploration))
+    code = INTERRUPTED if exploration.interrupted else decide_search(exploration).exit_code
+    code = report_start_errors(start_errors, code)
     title = _format_title(spec)
     cases = [make_verdict_case(title, code, verdict, exploration.seconds)]
     for finding, _, details in findings:
@@ -187,14 +189,6 @@ def _format_title(spec: Spec) -> str:
     return f"{registry.get_system_display_name(spec.system)} · {spec.workload} · {spec.backend}"
 
 
-def _compute_exit_code(exploration: Exploration) -> int:
-    if exploration.interrupted:
-        return INTERRUPTED
-    if exploration.found:
-        return INVALID
-    return VALID if exploration.is_conclusive else UNKNOWN
-
-
 def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     """Return the line that answers whether the search found an anomaly."""
     is_branching = exploration.strategy == "branch"
@@ -212,14 +206,15 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     result = f"found {names} after {scope}" if names else f"found no anomaly in {scope}"
     if exploration.interrupted:
         return f"interrupted: {result}"
-    if names:
+    verdict = decide_search(exploration).verdict
+    if verdict is Verdict.INVALID:
         return f"invalid: {result}"
     if exploration.unrecovered is not None:
         reason, folder = exploration.unrecovered
         return f"unknown: {result}, but {describe_unrecovered_run(folder and shorten_path(folder), reason)}"
     if failed_starts:
         return f"unknown: {result}, but {format_count(failed_starts, 'cluster')} did not start"
-    if exploration.is_conclusive:
+    if verdict is Verdict.VALID:
         if exploration.strategy == "enumerate" and exploration.unknown:
             result += f", of which {format_count(exploration.unknown, 'was', 'were')} inconclusive"
         return f"valid: {result}; a larger budget may find one"

@@ -62,6 +62,8 @@ def write_suite(survey: SuiteSurvey, path: Path) -> WrittenSuite:
 
 def describe_omission(omission: Omission) -> str:
     cell = omission.cell
+    if FINAL_CONTRACT.name in omission.settings:
+        return f"sets {FINAL_CONTRACT.name}=false, because a contract check fails in {cell.workload}"
     if omission.settings:
         values = (f"{name}={format_setting_value(value)}" for name, value in omission.settings.items())
         what = f"sets {', '.join(values)}"

@@ -71,7 +71,9 @@ class SuiteSurvey(Survey):
         return options | own if options & own else options
 
     def _list_choices(self, workload: str, avoided: Options) -> list[Settings]:
-        first, plain = self._get_settings(workload, avoided), self._options[workload]
+        first = self._get_settings(workload, avoided)
+        # If a workload still fails without its own options, others would seem to help only by chance.
+        plain = first if select_own(workload, first) else self._options[workload]
         weaker = [{**plain, **each} for each in self._weaker[workload]]
         return [first, *([plain] if plain != first else []), *weaker]
 
@@ -92,15 +94,17 @@ class SuiteSurvey(Survey):
         return replies - {*run.accepted, *self._cured}
 
     def _find_broken_contract(self) -> Cell | None:
-        return next((each for each in self.records if self._list_failed_checks(each)), None)
+        """Return the first run with a failed contract check, if possible one that no anomaly has masked."""
+        failed = (each for each in self.records if self._list_failed_checks(each))
+        return min(failed, key=lambda x: self._list_failed_checks(x).isdisjoint(x.findings), default=None)
 
     def _list_runs(self) -> list[Cell]:
         """Return the finished runs, as if they had made no contract checks.
 
         A wrong reply that is seen again without those checks was none of them.
         """
-        first = self._find_broken_contract()
-        later = self.records[self.records.index(first) + 1 :] if first else []
+        first = next((at for at, each in enumerate(self.records) if self._list_failed_checks(each)), 0)
+        later = self.records[first + 1 :]
         others = {signature for x in later if x.is_extra or x.has_faults for signature in x.findings}
         return [
             replace(each, status="passed")

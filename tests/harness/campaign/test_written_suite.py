@@ -167,6 +167,17 @@ def test_suite_and_summary_of_a_broker_with_several_bugs(tmp_path, capsys):
 
 
 @pytest.mark.long
+def test_workload_that_fails_again_without_its_own_options_is_omitted(tmp_path):
+    def find(workload, fault, config):
+        fails = config.get("group.crash.probability") or (fault != "none" and config["record.compression"])
+        return ["consumer-stuck"] * bool(workload == "group" and fails)
+
+    exploration, _, tests = search(tmp_path, 'protocol = "kafka"', find, runs=18)
+    assert {each.workload for each in tests} == {"produce", "txn", "eos"}
+    assert [text.partition(",")[0] for text, _ in exploration.suite.omissions] == ["omits the workload group"]
+
+
+@pytest.mark.long
 def test_weaker_isolation_is_tried_unless_the_user_has_stated_one(tmp_path):
     def find(workload, fault, config):
         return ["G-single"] * (workload == "append" and config["guarantee.isolation"] != "read-committed")
