@@ -39,7 +39,7 @@ class ProbeLinks:
 
     @property
     def _clients(self) -> Sequence[str]:
-        return self._cluster.topology.clients
+        return self._cluster.topology.clients if self.hosts else ()
 
     def _list_like(self, link: Link, hosts: Sequence[str]) -> list[Link]:
         """Return the link with each of the hosts in the place of its client, if it has one."""

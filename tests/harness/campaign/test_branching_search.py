@@ -14,6 +14,7 @@ import pytest
 
 from chaos_harness.harness.api.abstract_state import Feature
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.probes import without_probes
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.explore.branching import branch
@@ -38,7 +39,9 @@ from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.warm_start import forked_chaos
 
 PRODUCE = Spec(workload="produce", nemesis="any")
-TICKED = Spec(workload="produce", rate=10.0, settings={"fault.tick.ms": 20, "produce.partitions": 1})
+TICKED = without_probes(
+    Spec(workload="produce", rate=10.0, settings={"fault.tick.ms": 20, "produce.partitions": 1})
+)
 
 
 def run_chaos(folder, *arguments):
