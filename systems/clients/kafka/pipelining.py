@@ -20,6 +20,7 @@ from __future__ import annotations
 import collections
 import struct
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any
 
 from aiokafka import errors as kafka
@@ -38,6 +39,15 @@ _PRODUCER, _PRODUCER_AT = struct.Struct(">qhi"), 43
 BATCH_ID = slice(_PRODUCER_AT, _PRODUCER_AT + _PRODUCER.size)
 
 
+@dataclass
+class _Renumbering:
+    """The producer id and epoch, and the next sequence number, for a partition's batches up to a place."""
+
+    identity: tuple[int, int]
+    last_place: int
+    sequence: int = 0
+
+
 class Accumulator(MessageAccumulator):
     """A batch accumulator that remembers the order in which each partition's batches were first sent."""
 
@@ -46,13 +56,13 @@ class Accumulator(MessageAccumulator):
         self._sent = 0
         self._places: dict[MessageBatch, int] = {}
         self._identities: dict[MessageBatch, tuple[int, int]] = {}
-        self._renumbered: dict[TopicPartition, tuple[int, int]] = {}
+        self._renumbered: dict[TopicPartition, _Renumbering] = {}
 
     def reset_partition_sequence_numbers(self, partition: TopicPartition) -> None:
         """Resend the partition's in-flight batches with the current producer id and epoch, numbered from
-        0.
+        0. They keep that epoch if another partition bumps it again, or the two would undo each other's work.
         """
-        self._renumbered[partition] = self._get_producer_id_and_epoch()
+        self._renumbered[partition] = _Renumbering(self._get_producer_id_and_epoch(), self._sent)
 
     def must_wait_for_earlier_batch(self, batch: MessageBatch) -> bool:
         """Return True if an earlier batch of the same partition is unfinished, or if this batch still
@@ -92,10 +102,12 @@ class Accumulator(MessageAccumulator):
             self._identities[batch] = self._get_producer_id_and_epoch()
             batch.future.add_done_callback(lambda _: self._remove_finished_batch(batch))
         elif self._batch_needs_new_sequence_number(batch):
-            self._identities[batch] = self._get_producer_id_and_epoch()
-            sequence = self._txn_manager.sequence_number(tp)
-            self._txn_manager.increment_sequence_number(tp, batch.record_count)
-            _rewrite_batch_header(batch.get_data_buffer(), (*self._get_producer_id_and_epoch(), sequence))
+            new = self._renumbered[tp]
+            self._identities[batch] = new.identity
+            _rewrite_batch_header(batch.get_data_buffer(), (*new.identity, new.sequence))
+            new.sequence += batch.record_count
+            if new.identity == self._get_producer_id_and_epoch():
+                self._txn_manager.increment_sequence_number(tp, batch.record_count)
         return batch
 
     def _remove_finished_batch(self, batch: MessageBatch) -> None:
@@ -110,11 +122,11 @@ class Accumulator(MessageAccumulator):
         """Return True if the partition's sequence numbers were reset and this batch has not been
         renumbered yet.
         """
-        present = self._renumbered.get(batch.tp)
+        new = self._renumbered.get(batch.tp)
         return (
-            present is not None
-            and present == self._get_producer_id_and_epoch()
-            and self._identities[batch] != present
+            new is not None
+            and self._places[batch] <= new.last_place
+            and self._identities[batch] != new.identity
         )
 
     def _awaits_old_epoch(self, partition: TopicPartition) -> bool:
