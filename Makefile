@@ -9,7 +9,7 @@ PROFILE ?= large
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
-	check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies screenshots site release clean
+	check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies studies-real screenshots site release clean
 
 install: $(VENV)/installed $(VENV)/used
 
@@ -205,9 +205,15 @@ check-sanitizers: $(VENV)/installed
 docs: $(VENV)/installed
 	$(BIN)/python docs/reference/generate.py
 
-# Measure the bundled studies again for docs/reference/studies.md (about five CPU minutes). STUDIES=acks selects some.
+# Measure the bundled studies again for docs/reference/studies.md (about ten CPU minutes). STUDIES=acks selects some.
 studies: $(VENV)/installed
 	$(BIN)/python docs/reference/studies.py $(STUDIES)
+	$(MAKE) --no-print-directory docs
+
+# Run the studies with an outage on Apache Kafka and Cassandra (about an hour; needs root, a JDK and Maven).
+# It skips the rows that docs/reference/studies_real.jsonl has: delete a line to measure it again.
+studies-real: $(VENV)/installed
+	$(BIN)/python benchmarks/trade_offs.py $(STUDIES)
 	$(MAKE) --no-print-directory docs
 
 # Regenerate the screenshots of the manual. Requires Chromium and ChromeDriver.

@@ -1,85 +1,127 @@
-"""Compares the loss and the outages of pairs of settings in the models with those of Kafka and Cassandra.
+"""Runs the bundled studies that have an outage on Apache Kafka and Cassandra (`make studies-real`).
 
-    python benchmarks/trade_offs.py [QUESTION...] [--seed N] [--out DIRECTORY]
+    python benchmarks/trade_offs.py [STUDY...] [--row NAME] [--client bundled|java] [--out DIRECTORY]
 
-Each value gets one run on each system, in which a schedule takes nodes away for 15 seconds.
+Each row gets one run, whose figures go to docs/reference/studies_real.jsonl. Rows that the file has are
+skipped, and a run on a busy machine is not stored, so repeat the command until it reports nothing left.
 """
 
 from __future__ import annotations
 
 import argparse
 import os
+import runpy
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
-import chaos_harness as chaos
-from chaos_harness.reports.impact import describe_impact
+import msgspec
+from kafka_clients import BUILD, BUILDS, CLIENTS, ROOT
+
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, summarize_impacts
+from chaos_harness.harness.campaign.sweep.matrix import cell_spec, load_matrix
+from chaos_harness.harness.run.execution.execute import execute_spec
+
+MANUAL = runpy.run_path(str(ROOT / "docs/reference/studies.py"))
+STUDIES = (
+    "broker-crash", "acks", "min-insync-replicas", "unclean-election", "consumer-crash", "producer-crash",
+    "quorum-pairs",
+)  # fmt: skip
+JAVA_ROWS = {"broker-crash": ("killed",), "acks": ("acks=all",), "consumer-crash": ("eager", "cooperative")}
+MAX_LOAD = 6
 
 
-def away(kind: str, selector: str, at_ms: int = 4_000, duration_ms: int = 15_000) -> chaos.Fault:
-    return chaos.Fault(at_ms=at_ms, kind=kind, selector=selector, duration_ms=duration_ms)
+def list_rows(studies: list[str]) -> Iterator[tuple[str, str, str]]:
+    """Yield the study, the row and the client of each run."""
+    for study in studies:
+        yield from ((study, row.name, "bundled") for row in load_matrix(study).rows)
+        yield from ((study, row, "java") for row in JAVA_ROWS.get(study, ()))
 
 
-def list_kafka_runs(setting: str, values: tuple, faults: tuple, settings: dict) -> list[dict]:
-    return [
-        {
-            "system": system,
-            "workload": "produce",
-            "settings": {setting: value, "kafka.version": "4.4.0", **settings},
-            "faults": faults,
-        }
-        for system in ("broker", "kafka")
-        for value in values
-    ]
+def build_spec(study: str, name: str, client: str) -> Spec:
+    matrix = load_matrix(study)
+    spec = cell_spec(matrix, next(row for row in matrix.rows if row.name == name), "schedule", MANUAL["SEED"])
+    if spec.system == "quorum":
+        return _move_to_cassandra(spec)
+    settings = {**spec.settings, "process.roles": "broker"}
+    spec = msgspec.structs.replace(spec, system="kafka", backend="local", settings=settings)
+    if client != "java":
+        return spec
+    if not (ROOT / BUILD / "java/Driver.class").exists():
+        for command in BUILDS["java"]:
+            subprocess.run(command, shell=True, check=True, cwd=ROOT)
+    # The probes always use the bundled client. Without them, the outage is that of the workload's requests.
+    settings |= {"probes": False} | ({"produce.partitions": 1} if spec.workload == "produce" else {})
+    driver = CLIENTS["java"][1].replace(BUILD, str(ROOT / BUILD))
+    return msgspec.structs.replace(spec, driver=driver, settings=settings, concurrency=spec.concurrency or 2)
 
 
-def list_quorum_runs() -> list[dict]:
-    systems = (
-        ({"system": "quorum", "profile": "cassandra"}, "read.quorum", "write.quorum"),
-        ({"system": "cassandra"}, "cassandra.reads", "cassandra.writes"),
+def _move_to_cassandra(spec: Spec) -> Spec:
+    assert spec.schedule is not None
+    faults = tuple(msgspec.structs.replace(each, selector="c3") for each in spec.schedule.faults)
+    return msgspec.structs.replace(
+        spec,
+        system="cassandra",
+        backend="local",
+        schedule=msgspec.structs.replace(spec.schedule, faults=faults),
+        settings={
+            "cassandra.reads": spec.settings["read.quorum"],
+            "cassandra.writes": spec.settings["write.quorum"],
+            "register.rereads": 0,
+        },
     )
-    return [
-        {
-            **system,
-            "workload": "register",
-            "settings": {reads: level, writes: "ONE"},
-            "faults": (away("kill", "one-of(all)"),),
-        }
-        for system, reads, writes in systems
-        for level in ("ONE", "ALL")
-    ]
 
 
-QUESTIONS = {
-    "acks": list_kafka_runs("acks", (1, "all"), (away("partition", "leader(orders/0)"),), {}),
-    "min-isr": list_kafka_runs("min.insync.replicas", (2, 3), (away("kill", "leader(orders/0)"),), {}),
-    "unclean": list_kafka_runs(
-        "unclean.leader.election.enable",
-        (True, False),
-        (away("pause", "one-of(followers(orders/0))", 2_000, 6_300), away("kill", "isr(orders/0)", 8_000)),
-        # Apache Kafka's brokers are its controllers here, so only one of the three may be down.
-        {"replication.factor": 2, "produce.partitions": 1, "min.insync.replicas": 1},
-    ),
-    "read-quorum": list_quorum_runs(),
-}
+def measure(study: str, row: str, client: str, out: Path) -> bool:
+    """Run one row, and return True if its figures were stored."""
+    loads = {0: os.getloadavg()[0]}
+
+    def sample_load(_: object) -> None:
+        loads[int(time.monotonic())] = os.getloadavg()[0]
+
+    result = execute_spec(build_spec(study, row, client), root=out, observe=sample_load).result
+    load = round(statistics.mean(loads.values()), 1)
+    every = summarize_impacts([result.impact] if result.impact else [])
+    names = (
+        (LOST, WRITE_OUTAGE)
+        if client == "java" and study != "consumer-crash"
+        else (LOST, WRITE_OUTAGE, READ_OUTAGE)
+    )
+    figures = {name: every[name] for name in names if name in every}
+    shown = "; ".join(f"{name} {each.format_spread()}" for name, each in figures.items())
+    print(
+        f"{study}, {row}, {client} client, load {load}: {result.verdict} ({result.reason}); {shown}",
+        flush=True,
+    )
+    if load > MAX_LOAD or result.verdict == "unknown" or not figures:
+        return False
+    with MANUAL["REAL"].open("ab") as file:
+        file.write(msgspec.json.encode(MANUAL["RealRun"](study, row, client, load, figures)) + b"\n")
+    return True
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("questions", nargs="*", metavar="|".join(QUESTIONS), default=list(QUESTIONS))
-    parser.add_argument("--seed", type=int, default=100)
+    parser.add_argument("studies", nargs="*", metavar="STUDY", default=list(STUDIES))
+    parser.add_argument("--row")
+    parser.add_argument("--client", choices=("bundled", "java"))
     parser.add_argument("--out", type=Path, default=Path("chaos-runs/trade-offs"))
     options = parser.parse_args()
-    for question in options.questions:
-        for run in map(dict, QUESTIONS[question]):
-            schedule = chaos.Schedule(faults=run.pop("faults"))
-            result = chaos.run(
-                **run, schedule=schedule, time_limit=40, rate=40, seed=options.seed, out=options.out
-            )
-            setting, value = next(iter(run["settings"].items()))
-            print(
-                f"{run['system']} {setting}={value}: {result.verdict}, at a load of {os.getloadavg()[0]:.1f}"
-            )
-            print(f"  {describe_impact(result.impact) if result.impact else result.reason}", flush=True)
+    done = {(run.study, run.row, run.client) for run in MANUAL["read_real_runs"]()}
+    left = [
+        (study, row, client)
+        for study, row, client in list_rows(options.studies)
+        if (study, row, client) not in done
+        and options.row in (None, row)
+        and options.client in (None, client)
+    ]
+    missed = [each for each in left if not measure(*each, options.out)]
+    print(f"left: {'; '.join(', '.join(each) for each in missed) or 'nothing'}")
+    sys.exit(bool(missed))
 
 
 if __name__ == "__main__":

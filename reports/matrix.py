@@ -21,10 +21,12 @@ from ..harness.api.anomalies import severity_sort_key
 from ..harness.api.formatting import format_count
 from ..harness.api.hazards import UnshownHazard
 from ..harness.campaign.sweep.cells import Cell, group_unshown
+from ..harness.campaign.sweep.figures import get_column
 from ..harness.files.atomic_write import write_atomically
+from .defaults import build_defaults_table
 from .html import HERE, compute_csp_hash, get_jinja_environment
 from .impact_strips import draw_strips
-from .trade_offs import build_tables, list_entries, list_notes
+from .trade_offs import IMPACT_FIELDS, build_tables, list_entries, list_notes
 
 MATRIX = "matrix.json"
 SUMMARY = "summary.json"
@@ -89,6 +91,9 @@ def render_sweep_results_as_html(
     found = {(cell["row"], cell["nemesis"]): _cell_data(cell, folder) for cell in cells}
     summaries = msgspec.convert(cells, list[Cell])
     entries = list_entries(summaries)
+    measures = matrix.get("measures") or ()
+    # A study of other measures, such as the keys that move, has nothing to show on a time axis.
+    has_picture = not measures or any(get_column(name) in IMPACT_FIELDS for name in measures)
     style = "".join(
         (HERE / "templates" / name).read_text(encoding="utf-8") for name in ("style.css", "matrix.css")
     )
@@ -101,10 +106,12 @@ def render_sweep_results_as_html(
             tested=tested,
             models=models,
             not_shown=group_unshown(summaries) or ({(): not_shown} if not_shown else {}),
-            picture=draw_strips(summaries),
+            picture=draw_strips(summaries) if has_picture else None,
             worst_nemesis=max(found, key=lambda place: found[place]["worst"])[1] if found else None,
-            costs=build_tables(entries),
-            notes=list(list_notes(entries)),
+            costs=build_tables(entries, measures=measures),
+            notes=list(list_notes(entries, measures)),
+            defaults=build_defaults_table(each.impact for each in entries if each.impact),
+            headings=_name_columns(matrix["nemeses"]),
             warning=warning,
             rows=[(row, [found.get((row["name"], n)) for n in matrix["nemeses"]]) for row in matrix["rows"]],
             runs=sum(cell["runs"] for cell in cells),
@@ -169,12 +176,18 @@ def _escape_csv_formula(name: str) -> str:
 def render_markdown_table(matrix: Mapping[str, Any], cells: list[Mapping[str, Any]]) -> str:
     """Return the matrix as a Markdown table, which is also readable in a terminal."""
     found = {(cell["row"], cell["nemesis"]): cell for cell in cells}
-    lines = ["| configuration | " + " | ".join(matrix["nemeses"]) + " |"]
+    lines = ["| configuration | " + " | ".join(_name_columns(matrix["nemeses"])) + " |"]
     lines.append("|---" * (1 + len(matrix["nemeses"])) + "|")
     for row in matrix["rows"]:
         row_cells = [format_cell(found[(row["name"], nemesis)]) for nemesis in matrix["nemeses"]]
         lines.append(f"| {row['name']} | " + " | ".join(row_cells) + " |")
     return "\n".join(lines)
+
+
+def _name_columns(nemeses: Sequence[str]) -> list[str]:
+    if list(nemeses) in (["none"], ["schedule"]):
+        return ["anomalies"]
+    return ["no nemesis" if name == "none" else name for name in nemeses]
 
 
 def format_cell(cell: Mapping[str, Any]) -> str:

@@ -6,14 +6,23 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ..harness.api.impact import Impact
+from ..harness.api.real_defaults import OPTION
 from ..harness.campaign.sweep.cells import Cell
-from ..harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, Figure, summarize_impacts
-from ..harness.campaign.sweep.trade_off import describe_faults
+from ..harness.campaign.sweep.figures import (
+    LOST,
+    READ_OUTAGE,
+    WRITE_OUTAGE,
+    Figure,
+    choose_columns,
+    summarize_impacts,
+)
+from ..harness.campaign.sweep.trade_off import describe_faults, join_words
 from .advice import replace_control_characters
-from .impact import NOT_MEASURED, describe_time_scale
 
+NOT_MEASURED = "not measured"
 MAX_COLUMNS = 5
 IMPACT_FIELDS = {LOST: "loss", WRITE_OUTAGE: "writes", READ_OUTAGE: "reads"}
+NOUNS = {LOST: "lost writes", WRITE_OUTAGE: "a write outage", READ_OUTAGE: "a read outage"}
 
 Table = list[list[str]]
 """The headings, and then the rows."""
@@ -48,12 +57,13 @@ def list_entries(cells: Sequence[Cell]) -> list[Entry]:
     ]
 
 
-def build_tables(entries: Sequence[Entry], heading: str = "configuration") -> list[Table]:
+def build_tables(
+    entries: Sequence[Entry], heading: str = "configuration", measures: Sequence[str] = ()
+) -> list[Table]:
     """Return the figures in as many tables as their width needs, or in none if no run has any."""
     if not any(each.impact for each in entries):
         return []
-    is_own = {name: figure.kind == "workload" for each in entries for name, figure in each.figures.items()}
-    names = list(dict.fromkeys([*IMPACT_FIELDS, *sorted(is_own, key=is_own.__getitem__)]))
+    names = choose_columns([each.figures for each in entries], measures)
     parts = [names[start : start + MAX_COLUMNS] for start in range(0, len(names), MAX_COLUMNS)]
     return [
         [
@@ -68,44 +78,65 @@ def _format_figure(entry: Entry, name: str) -> str:
     figure = entry.figures.get(name)
     if figure is None:
         return NOT_MEASURED
-    text = (
-        "none" if name in IMPACT_FIELDS and not (figure.high or figure.at_least) else figure.format_median()
-    )
-    if span := figure.format_range():
-        text += f" ({span})"
+    text = figure.format_spread()
     seconds = figure.format_longest()
     if figure.largest and figure.largest < figure.high:
         text += f", up to {figure.largest:,}{seconds and f' or {seconds}'} in one fault"
     elif seconds:
-        text += f", {'up to ' * (figure.runs > 1)}{seconds}"
+        text += f", {'up to' if figure.runs > 1 else 'or'} {seconds}"
     if figure.partial:
         text += ", partial"
     return text if figure.runs == entry.runs else f"{text}, measured in {figure.runs} of {entry.runs} runs"
 
 
-def list_notes(entries: Sequence[Entry]) -> Iterator[str]:
+def list_notes(entries: Sequence[Entry], measures: Sequence[str] = ()) -> Iterator[str]:
     """Yield what a reader of the tables needs to know, each remark once."""
     impacts = [each.impact for each in entries if each.impact]
     if not impacts:
         return
-    per_run = "Figures are per run: the median (and the range) over the seeds. "
-    yield per_run * any(each.runs > 1 for each in entries) + "A latency is the median outside faults."
-    if any(figure.partial for each in entries for figure in each.figures.values()):
-        yield "In a partial outage, some requests were served."
-    if any(figure.at_least for each in entries for figure in each.figures.values()):
-        yield "'At least' means that a run ended first, or that for a while no request could show an outage."
-    for name, field in IMPACT_FIELDS.items():
+    names = choose_columns([each.figures for each in entries], measures)
+    shown = [each.figures[name] for each in entries for name in names if name in each.figures]
+    if any(each.runs > 1 for each in shown):
+        yield "Each figure is the median (and the range) over the seeds."
+    if any(each.kind == "latency" for each in shown):
+        where = ", on a simulated network and disk" * any(each.simulated for each in impacts)
+        yield f"A latency is the median outside faults{where}."
+    if any(each.partial for each in shown):
+        yield "In a partial outage, other partitions or nodes kept serving."
+    if any(each.at_least and each.at_most is None for each in shown):
+        yield "'At least' means that a run ended before it could measure the rest."
+    if any(each.at_least and each.at_most is not None for each in shown):
+        yield "'A to B' gives the bounds of an outage, if for a while no request could show one."
+    hidden = [] if measures else [name for name in NOUNS if name not in names]
+    if zero := [NOUNS[name] for name in hidden if all(name in each.figures for each in entries)]:
+        yield f"No run had {join_words(zero).replace(' and ', ' or ')}."
+    yield from _explain_unmeasured(entries, [name for name in NOUNS if name in (*names, *hidden)])
+    if not measures or any(each.unit in ("s", "ms") for each in shown):
+        yield from _qualify_times(impacts)
+
+
+def _explain_unmeasured(entries: Sequence[Entry], names: Sequence[str]) -> Iterator[str]:
+    for name in names:
         reasons = {
-            each.label: each.impact.unmeasured[field]
+            each.label: each.impact.unmeasured[IMPACT_FIELDS[name]]
             for each in entries
-            if each.impact and name not in each.figures and field in each.impact.unmeasured
+            if each.impact and name not in each.figures and IMPACT_FIELDS[name] in each.impact.unmeasured
         }
         if reasons:
             label, reason = next(iter(reasons.items()))
-            example = f" (as with '{label}')" if len(set(reasons.values())) > 1 else ""
-            yield f"Not measured: {name}, because {reason}{example}."
-    if note := describe_time_scale(impacts):
-        yield note
+            is_general = len(reasons) == len(entries) and len(set(reasons.values())) == 1
+            yield f"Not measured: {name}, because {reason}{'' if is_general else f' (as with {label!r})'}."
+
+
+def _qualify_times(impacts: Sequence[Impact]) -> Iterator[str]:
+    timeouts = dict.fromkeys(f"{name}={ms}" for each in impacts for name, ms in each.timeouts.items())
+    if any(each.defaults for each in impacts):
+        own = "short timeouts" if timeouts else "own defaults"
+        yield f"These times depend on chaos's {own}. {OPTION} restores the real ones."
+    elif timeouts:
+        yield f"These timeouts are shorter than the product's defaults: {', '.join(timeouts)}."
+    if any(each.is_machine_busy for each in impacts):
+        yield "The machine was too busy to trust these times."
 
 
 def format_table(table: Table) -> str:
@@ -116,6 +147,9 @@ def format_table(table: Table) -> str:
     return "\n".join(f"| {' | '.join(map(str.ljust, row, widths))} |" for row in rows)
 
 
-def format_trade_offs(entries: Sequence[Entry], heading: str = "configuration") -> list[str]:
+def format_trade_offs(
+    entries: Sequence[Entry], heading: str = "configuration", measures: Sequence[str] = ()
+) -> list[str]:
     """Return the lines of the tables and their notes."""
-    return [*(f"\n{format_table(table)}" for table in build_tables(entries, heading)), *list_notes(entries)]
+    tables = build_tables(entries, heading, measures)
+    return [*(f"\n{format_table(table)}" for table in tables), *list_notes(entries, measures)]

@@ -9,12 +9,14 @@ from pathlib import Path
 import msgspec
 
 from chaos_harness.harness.campaign.sweep.cells import Cell
-from chaos_harness.harness.campaign.sweep.matrix import list_studies, load_matrix
-from chaos_harness.harness.campaign.sweep.study import summarize_study
-from chaos_harness.reports.impact import describe_time_scale
+from chaos_harness.harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, Figure, get_column
+from chaos_harness.harness.campaign.sweep.matrix import Matrix, list_studies, load_matrix
+from chaos_harness.harness.campaign.sweep.study import answer_matrix
 from chaos_harness.reports.trade_offs import build_tables, format_table, list_entries
 
 STORED = Path(__file__).with_name("studies.jsonl")
+REAL = Path(__file__).with_name("studies_real.jsonl")
+"""The results of `benchmarks/trade_offs.py`."""
 SEED = 100
 """The studies were developed with their default seeds, which start at 0."""
 SYSTEMS = {"broker": "Kafka", "quorum": "Dynamo and Cassandra"}
@@ -22,10 +24,26 @@ INTRODUCTION = f"""\
 # Standard trade-offs
 
 Each section is a bundled [study](../guides/sweeps.md#ask-a-question) of the simulated Kafka broker or of the
-quorum store. Its answer and its tables come from the command shown, with `--seed {SEED}`. A figure is the
-median over the seeds, with their range in parentheses. The guide explains
-[how to read them](../guides/sweeps.md#read-the-loss-and-the-costs). A configuration that showed no
-anomaly here may [still permit one](hazards.md) under other faults."""
+quorum store, with [the defaults of Kafka or Cassandra](kafka-models.md#timeouts) unless its setup names
+others. Its answer and its table come from the command shown, with `--seed {SEED}`. A figure is the median
+over three seeds, with their range in parentheses. The guide explains
+[how to read them](../guides/sweeps.md#read-the-loss-and-the-costs). Latencies are those of a simulated
+network and disk. A configuration that showed no anomaly here may
+[still permit one](hazards.md) under other faults."""
+COMPARISON = """\
+## The same studies on real servers
+
+`make studies-real` runs each row once on Apache Kafka 4.4.0 or Cassandra 5.0.9, on one machine (two Xeon
+cores, at a mean load of at most 6). Kafka has a separate controller, as the model has."""
+
+
+class RealRun(msgspec.Struct, frozen=True):
+    study: str
+    row: str
+    client: str
+    """`bundled`, or `java` for Kafka's own."""
+    load: float
+    figures: dict[str, Figure]
 
 
 def read_measurements() -> dict[str, list[Cell]]:
@@ -40,23 +58,46 @@ def measure(name: str) -> list[Cell]:
     return [msgspec.structs.replace(cell, examples=()) for cell in cells]
 
 
+def read_real_runs() -> list[RealRun]:
+    return msgspec.json.Decoder(RealRun).decode_lines(REAL.read_bytes()) if REAL.exists() else []
+
+
+def render_study(matrix: Matrix, cells: list[Cell]) -> list[str]:
+    return [
+        f"### {matrix.question}",
+        f"`chaos study {matrix.name}`: {matrix.about}",
+        f"**Answer:** {answer_matrix(matrix, cells)[-1]}",
+        *map(format_table, build_tables(list_entries(cells), measures=matrix.measures or ())),
+    ]
+
+
+def render_comparison(measured: dict[str, list[Cell]]) -> str:
+    real = {(run.study, run.row, run.client): run.figures for run in read_real_runs()}
+    table = [["Study and row", "Measure", "Model", "Real servers", "With the Java client"]]
+    for study in dict.fromkeys(name for name, _, _ in real):
+        columns = [get_column(name) for name in load_matrix(study).measures or ()]
+        for cell in measured[study]:
+            sides = [cell.figures, *(real.get((study, cell.row, each), {}) for each in ("bundled", "java"))]
+            for name in (each for each in columns if each in (LOST, WRITE_OUTAGE, READ_OUTAGE)):
+                if any(name in side for side in sides[1:]):
+                    texts = [_format_median(side[name]) if name in side else "" for side in sides]
+                    table.append([f"`{study}`: {cell.row}", name.removeprefix("longest "), *texts])
+    return format_table(table)
+
+
+def _format_median(figure: Figure) -> str:
+    return "none" if figure.is_zero else figure.format_median()
+
+
 def render() -> str:
     measured = read_measurements()
     matrices = [load_matrix(name) for name in list_studies()]
-    impacts = (cell.worst.impact for cells in measured.values() for cell in cells if cell.worst)
-    parts = [INTRODUCTION, describe_time_scale(impacts)]
+    parts = [INTRODUCTION]
     for system, title in SYSTEMS.items():
         parts.append(f"## {title}")
         for matrix in (each for each in matrices if each.system == system):
-            cells = measured[matrix.name]
-            answer = summarize_study(cells, measures=matrix.measures or ())[-1]
-            parts += [
-                f"### {matrix.question}",
-                f"`chaos study {matrix.name}`: {matrix.about}",
-                answer.replace("In short:", "**In short:**"),
-                *map(format_table, build_tables(list_entries(cells))),
-            ]
-    return "\n\n".join(parts)
+            parts += render_study(matrix, measured[matrix.name])
+    return "\n\n".join([*parts, COMPARISON, render_comparison(measured)])
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -14,16 +15,18 @@ from ..api.formatting import shorten_path
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import folder as sweeps
+from ..campaign.sweep.answer import list_objections
 from ..campaign.sweep.cells import list_unshown_by_rows
 from ..campaign.sweep.experiment import describe_experiment, list_unused_options
-from ..campaign.sweep.matrix import Row, list_studies, load_matrix, name_configuration
-from ..campaign.sweep.study import anomaly_rate_bound, summarize_study
+from ..campaign.sweep.matrix import list_studies, load_matrix
+from ..campaign.sweep.study import anomaly_rate_bound, answer_matrix
 from . import options
 from .help_sections import SectionedCommand
 from .series_options import SeriesOptions, with_series_options
 from .sweep import (
     add_sweep_options,
     build_matrix_from_options,
+    check_measures,
     find_sweeps_to_resume,
     load_matrix_with_options,
     print_sweep_models,
@@ -65,7 +68,7 @@ def command(
     asked = sweeps.read_stored_sweep_definition(folder)
     budget = Budget(series.budget_s)
     cells = run_sweep_with_progress(folder, where, series.jobs, quiet=series.as_json, budget=budget)
-    summary = summarize_study(cells, list_unused_options(asked), asked.measures or ())
+    summary = answer_matrix(asked, cells, list_unused_options(asked))
     tested, *details = describe_experiment(asked)
     code = VALID if all(cell.is_conclusive for cell in cells) else UNKNOWN
     if report_early_stop(folder, cells, budget, command="chaos study"):
@@ -77,9 +80,12 @@ def command(
             "answer": summary,
             "cells": cells,
         }
+        if asked.answer:
+            result["objections"] = list_objections(asked.answer, asked.claims or (), cells)
         if hazards := list_unshown_by_rows(cells):
             result["not_shown"] = hazards
         click.echo(msgspec.json.encode(result | {"dir": str(folder)}).decode())
+        check_measures(asked, cells)
         return code
     click.secho(summary[-1], bold=True)
     click.echo(f"\nAsked: {asked.question or asked.about}")
@@ -87,6 +93,10 @@ def command(
         click.echo(f"Setup: {asked.about}")
     click.echo()
     print_tables(asked, cells)
+    if asked.answer:
+        for cell in cells:
+            if cell.untested:
+                click.echo(f"With '{cell.row}', {cell.untested}.")
     print_unshown_hazards(cells)
     if asked.measures and all(cell.is_conclusive for cell in cells):
         # The matrix says what it tests, and the answer above is about that.
@@ -104,6 +114,7 @@ def command(
             click.echo(f"  {paragraph}")
     print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
+    check_measures(asked, cells)
     return code
 
 
@@ -124,13 +135,14 @@ def _find_or_create_sweep(
     """Return the directory of the sweep for `question`: the given directory if a study is resumed, or else
     a new one.
     """
-    if Path(question).is_dir() and (question not in list_studies() or Path(question, sweeps.MATRIX).exists()):
+    path = Path(question)
+    exists = os.access(path, os.F_OK)  # `Path.exists` raises for a question that is too long for a name.
+    if exists and path.is_dir() and (question not in list_studies() or (path / sweeps.MATRIX).exists()):
         reject_resume_conflicts(question, "question", "resume")
-        return Path(question).resolve()
-    if question.strip().endswith("?"):
+        return path.resolve()
+    is_file = exists or path.suffix.lower() == ".toml"
+    if question.strip().endswith("?") or (" " in question.strip() and not is_file):
         asked = msgspec.structs.replace(build_matrix_from_options(given, vary), question=question)
-        if not vary:
-            asked = msgspec.structs.replace(asked, rows=(Row(name=name_configuration(asked)),))
     else:
         asked = load_matrix_with_options(question, given)
     if not asked.question and not asked.about:

@@ -23,10 +23,11 @@ from ..campaign.runs import RunLine
 from ..campaign.shard import Shard
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep import matrix
+from ..campaign.sweep.answer import COMMON_MEASURES, reject_misspelled
 from ..campaign.sweep.cells import Cell, group_unshown
 from ..campaign.sweep.experiment import describe_experiment, list_unused_options
-from ..campaign.sweep.figures import LOST
-from ..campaign.sweep.study import summarize_study
+from ..campaign.sweep.figures import LOST, get_column
+from ..campaign.sweep.study import answer_matrix
 from ..campaign.sweep.table import Table
 from ..campaign.sweep.trade_off import quote_rows
 from ..campaign.tally import merge_verdicts
@@ -175,7 +176,7 @@ def _select_rows(matrices: list[matrix.Matrix], shard: Shard) -> list[matrix.Mat
     """Divide rows rather than runs, because an expectation applies to all seeds of a cell."""
     rows = shard.select([(at, row) for at, one in enumerate(matrices) for row in one.rows])
     return [
-        msgspec.structs.replace(one, rows=own)
+        one if own == one.rows else msgspec.structs.replace(matrix.without_answer(one), rows=own)
         for number, one in enumerate(matrices)
         if (own := tuple(row for at, row in rows if at == number))
     ]
@@ -214,11 +215,9 @@ def build_matrix_from_options(given: Mapping[str, Any], vary: tuple[str, ...]) -
     asked = options.print_chosen_defaults(
         build_test_from_user_options(columns, msgspec.structs.replace(DEFAULT_MATRIX, nemeses=()))
     )
-    return msgspec.structs.replace(
-        asked,
-        name=asked.workload,
-        rows=matrix.combination_rows(_parse_setting_values_to_compare(vary, asked.settings)),
-    )
+    rows = matrix.combination_rows(_parse_setting_values_to_compare(vary, asked.settings))
+    only = matrix.Row(name=matrix.name_configuration(asked))
+    return msgspec.structs.replace(asked, name=asked.workload, rows=rows if vary else (only,))
 
 
 def reject_resume_conflicts(option: str, *but: str) -> None:
@@ -297,8 +296,10 @@ def _run_sweep(folder: Path, where: str, series: SeriesOptions, budget: Budget) 
         start_errors=errors,
     )
     _print_sweep_results(folder, cells, series.as_json)
+    definition = sweeps.read_stored_sweep_definition(folder)
+    check_measures(definition, cells)
     code = EXIT_CODES[merge_verdicts(cell.verdict for cell in cells)]
-    asked = sweeps.read_stored_sweep_definition(folder).seeds * len(cells)
+    asked = definition.seeds * len(cells)
     code = report_start_errors(errors, code)
     if errors and sum(cell.runs for cell in cells) + len(errors) == asked:
         click.echo(f"chaos: {sweeps.describe_unfinished_sweep(folder, cells, NOT_STARTED)}", err=True)
@@ -373,25 +374,31 @@ def _print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None
             click.echo(f"{cell.row} under {cell.nemesis} is inconclusive: {cell.missed}")
     print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
-    click.echo(summarize_study(cells, measures=asked.measures or ())[-1])
+    click.echo(answer_matrix(asked, cells)[-1])
     print_unshown_hazards(cells)
     for cell in [cell for cell in cells if cell.unrecovered][:1]:
         click.echo(f"unknown: {cell.row} under {cell.nemesis}: {cell.unrecovered}")
 
 
 def print_tables(asked: matrix.Matrix, cells: list[Cell]) -> None:
-    """Print the table of the anomalies, and below it that of the loss and the costs."""
+    """Print the table of the anomalies and that of the figures, which comes first if `measures` chose it."""
     from ...reports.matrix import render_markdown_table
     from ...reports.trade_offs import format_trade_offs, list_entries
 
-    click.echo(render_markdown_table(msgspec.to_builtins(asked), msgspec.to_builtins(cells)))
-    click.echo("Each cell gives the runs with an anomaly, out of all its runs.")
-    for line in format_trade_offs(list_entries(cells)):
-        click.echo(line)
-    click.echo()
+    found = render_markdown_table(msgspec.to_builtins(asked), msgspec.to_builtins(cells))
+    found += "\nEach cell gives the runs with an anomaly, out of all its runs."
+    costs = "\n".join(format_trade_offs(list_entries(cells), measures=asked.measures or ())).strip()
+    for table in filter(None, (costs, found) if asked.measures else (found, costs)):
+        click.echo(f"{table}\n")
+
+
+def check_measures(asked: matrix.Matrix, cells: list[Cell]) -> None:
+    """Reject a misspelled measure of the workload, whose names only its runs reveal."""
     known = dict.fromkeys(name for cell in cells for name in cell.figures)
+    unmeasured = [each.name for cell in cells if cell.worst for each in cell.worst.impact.measures]
+    reject_misspelled(asked.measures or (), [*known, *unmeasured, *COMMON_MEASURES])
     for name in asked.measures or ():
-        if known and name not in known:
+        if known and get_column(name) not in known:
             print_warning(f"measures: no run measured '{name}': choose from {', '.join(known)}")
 
 
@@ -429,9 +436,7 @@ def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
         models = describe_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
         path: Path = write_matrix_files(
             folder,
-            summarize_study(
-                cells, list_unused_options(asked) if asked.question else (), asked.measures or ()
-            ),
+            answer_matrix(asked, cells, list_unused_options(asked) if asked.question else ()),
             describe_experiment(asked),
             models,
             Table(folder).describe_releases(),

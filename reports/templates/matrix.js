@@ -29,7 +29,7 @@
   for (const button of buttons) button.addEventListener("click", () => sort(button));
   text.addEventListener("input", filter);
   only.addEventListener("change", filter);
-  document.getElementById("filters").hidden = false;
+  document.getElementById("filters").hidden = asked.length < 3;
   filter();
   document.documentElement.dataset.ready = "true";
 })();

@@ -24,6 +24,7 @@ from .matrix import Matrix, Row, cell_expectation
 NO_FAULTS = "none"
 CONFIDENCE = 0.95
 RESAMPLES = 1_000
+LEADER_CHANGE = "leader-change"
 
 
 class Share(msgspec.Struct, frozen=True):
@@ -139,7 +140,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     is_open = decision.verdict is Verdict.UNKNOWN and bool(runs)
     unrecovered = next((run for run in runs if run.get("unrecovered")), None)
     samples = [Sample(run.seed, run.impact) for run in sketches if run.impact]
-    untested = [run.get("untested") for run in runs]
+    failovers_s = [max(run["failovers_s"]) for run in runs if run.get("failovers_s")]
     return Cell(
         row=row.name,
         nemesis=nemesis,
@@ -158,9 +159,9 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         disagreements=tuple(decision.comparison.describe_failure(len(runs))),
         verdict=decision.verdict,
         not_shown=list_unshown_hazards(sketches) or msgspec.UNSET,
-        figures=summarize_impacts(each.impact for each in samples),
+        figures=summarize_impacts((each.impact for each in samples), failovers_s),
         worst=max(samples, key=_measure_damage, default=None),
-        untested=untested[0] if runs and all(untested) and not found else None,
+        untested=None if found else _describe_untested(matrix, runs),
         unrecovered=describe_unrecovered_run(
             unrecovered["dir"] or f"with seed {unrecovered['seed']}", unrecovered["reason"]
         )
@@ -169,9 +170,23 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     )
 
 
+def _describe_untested(matrix: Matrix, runs: Sequence[Mapping[str, Any]]) -> str | None:
+    """Return a remark if servers were struck, but no run had a failover."""
+    if runs and all(run.get("untested") for run in runs):
+        return str(runs[0]["untested"])
+    # The bundled broker reports its leaders' changes as a situation, instead of measuring its failovers.
+    if (
+        any(run.get("servers_struck") for run in runs)
+        and LEADER_CHANGE in registry.load("systems", matrix.system).situations
+        and not any(dict(run["situations"]).get(LEADER_CHANGE) for run in runs)
+    ):
+        return "no failover was tested: the faults ended before a leader was replaced, or struck no leader"
+    return None
+
+
 def _measure_damage(sample: Sample) -> tuple[int, float]:
     impact = sample.impact
-    outage_s = sum(each.total_s for each in (impact.writes, impact.reads) if each)
+    outage_s = sum(each.longest_s for each in (impact.writes, impact.reads) if each)
     return impact.loss.writes if impact.loss else 0, outage_s
 
 

@@ -2,23 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto
-from math import isclose
+from math import ceil, inf, isclose
 from statistics import median
 from typing import Any, Literal
 
 import msgspec
 
-from ...api.impact import Impact
+from ...api.impact import FaultSpan, Impact, Outage, Period
 
 LOST = "writes lost"
-WRITE_OUTAGE = "write outage"
-READ_OUTAGE = "read outage"
+WRITE_OUTAGE = "longest write outage"
+READ_OUTAGE = "longest read outage"
+FAILOVER = "failover time"
+TOTALS = {"write outage": WRITE_OUTAGE, "read outage": READ_OUTAGE}
+"""The sums of a run's outages, which are only exported. In a matrix, these names mean the longest outage."""
+IN_FAULTS = " in faults"
 MIN_DIFFERENCE = 0.1
 """The share by which two figures must differ. The range of a few seeds can be narrow by chance."""
+MAX_MARGIN_S = 1.5
+"""An outage whose bounds are further apart is shown with both. Shorter gaps are within a probe's pace."""
+SLOWDOWN = 2
+"""The factor by which a latency must rise during faults to get a column of its own."""
 
-Kind = Literal["loss", "outage", "latency", "workload"]
+Kind = Literal["loss", "outage", "failover", "latency", "workload", "detail"]
+COLUMN_ORDER: tuple[Kind, ...] = ("loss", "outage", "failover", "latency", "detail", "workload")
 
 
 class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -33,18 +42,47 @@ class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
     partial: bool = False
     """For an outage, True if some requests were served during most of it."""
     at_least: bool = False
-    """For an outage, True if it may have been longer than a run could measure."""
+    """True if it may have been more than a run could measure."""
+    at_most: float | None = None
+    """For an outage, the highest upper bound of the runs, if each has one."""
+    until_healed: bool = False
+    """For an outage, True if in some run it was not over when the fault ended."""
+    outlasts: bool = False
+    """For such an outage, True if most of it came after the fault."""
     largest: int | None = None
     longest_s: float | None = None
     """For the loss, the most writes and the most seconds of writes that one fault lost in any run."""
 
+    @property
+    def ceiling(self) -> float:
+        """The most that any run could have had, also with a longer fault."""
+        if self.until_healed or (self.at_least and self.at_most is None):
+            return inf
+        return self.at_most or self.high
+
+    @property
+    def is_zero(self) -> bool:
+        return not (self.high or self.at_least)
+
     def format_median(self) -> str:
-        return f"{'at least ' * self.at_least}{self._format(self.median)} {self.unit}".strip()
+        is_count = self.unit in ("", "records") and self.low % 1 == self.high % 1 == 0
+        number = self._format(ceil(self.median) if is_count else self.median)
+        if self.at_least and self.at_most is not None:
+            return f"{self._format(self.low)} to {self._format(self.at_most)} {self.unit}"
+        return f"{'at least ' * self.at_least}{number} {self.unit}".strip()
 
     def format_range(self, separator: str = "–") -> str:
         """Return the lowest and the highest value, or an empty string if they look the same."""
         low, high = self._format(self.low), self._format(self.high)
         return "" if low == high else f"{low}{separator}{high}"
+
+    def format_spread(self) -> str:
+        """Return the median with its range, as in `4.0 s (3.0–5.0), until the fault ended`."""
+        if self.is_zero and self.kind in ("loss", "outage"):
+            return "none"
+        span = "" if self.at_least and self.at_most is not None else self.format_range()
+        end = ", mostly after the fault" if self.outlasts else ", until the fault ended" * self.until_healed
+        return self.format_median() + (span and f" ({span})") + end
 
     def format_longest(self) -> str:
         """Return the most seconds of writes that one fault lost, or an empty string if that tells nothing."""
@@ -63,7 +101,7 @@ class Change(Enum):
     HIGHER = auto()
     SAME = auto()
     UNCLEAR = auto()
-    """The figures differ, but by no more than they vary between seeds."""
+    """The figures differ by no more than they vary between seeds, or their bounds overlap."""
     UNMEASURED = auto()
 
 
@@ -75,56 +113,113 @@ def compare_figures(before: Figure | None, after: Figure | None) -> Change:
         return Change.UNCLEAR  # Only one of them has a range.
     lower, higher = sorted((before, after), key=lambda each: each.median)
     if isclose(lower.median, higher.median, rel_tol=MIN_DIFFERENCE):
-        is_same = isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE)
-        return Change.SAME if is_same and not (lower.at_least or higher.at_least) else Change.UNCLEAR
+        is_open = any(each.at_least or each.until_healed for each in (before, after))
+        is_same = isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE) and not is_open
+        return Change.SAME if is_same else Change.UNCLEAR
     spread = max(each.high - each.low for each in (before, after))
-    # An outage that may have been longer cannot be called the shorter one.
-    if higher.median - lower.median <= spread or lower.high >= higher.low or lower.at_least:
+    if higher.median - lower.median <= spread or lower.ceiling >= higher.low:
         return Change.UNCLEAR
     return Change.HIGHER if higher is after else Change.LOWER
 
 
-def summarize_impacts(impacts: Iterable[Impact]) -> dict[str, Figure]:
-    """Return the figures of some runs by name, without those that no run measured."""
+def get_column(measure: str) -> str:
+    """Return the figure that a name in a matrix stands for."""
+    return TOTALS.get(measure, measure)
+
+
+def choose_columns(rows: Sequence[Mapping[str, Figure]], measures: Sequence[str] = ()) -> list[str]:
+    """Return the figures to show: the `measures`, or else each one that is not zero in every row. A loss
+    is always shown.
+    """
+    kinds = {name: each.kind for row in rows for name, each in row.items() if not each.is_zero}
+    if measures:
+        lost = [LOST] if LOST in kinds and LOST not in measures else []
+        return list(dict.fromkeys([*lost, *map(get_column, measures)]))
+    names = [
+        name
+        for name, kind in kinds.items()
+        if TOTALS.get(name) not in kinds and (kind != "detail" or any(_is_slowed(name, row) for row in rows))
+    ]
+    return sorted(names, key=lambda name: (COLUMN_ORDER.index(kinds[name]), name == READ_OUTAGE))
+
+
+def _is_slowed(name: str, row: Mapping[str, Figure]) -> bool:
+    during, outside = row.get(name), row.get(name.removesuffix(IN_FAULTS))
+    return bool(during and outside and outside.kind == "latency" and during.low > SLOWDOWN * outside.high)
+
+
+def summarize_impacts(impacts: Iterable[Impact], failovers_s: Iterable[float] = ()) -> dict[str, Figure]:
+    """Return the figures of some runs by name, without those that no run measured. `failovers_s` has the
+    slowest failover of each run that had one.
+    """
     by_name: dict[str, list[Figure]] = {}
     for impact in impacts:
         for name, figure in _list_figures(impact):
             by_name.setdefault(name, []).append(figure)
+    for seconds in failovers_s:
+        by_name.setdefault(FAILOVER, []).append(_single("failover", "s", seconds))
     return {name: _merge(figures) for name, figures in by_name.items()}
 
 
-def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
-    def single(kind: Kind, unit: str, value: float, **details: Any) -> Figure:
-        return Figure(kind, unit, 1, value, value, value, **details)
+def _single(kind: Kind, unit: str, value: float, **details: Any) -> Figure:
+    return Figure(kind, unit, 1, value, value, value, **details)
 
+
+def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
     if loss := impact.loss:
-        lost = single(
-            "loss",
-            "",
-            loss.writes,
-            largest=loss.largest,
-            longest_s=loss.longest_s,
-            at_least=loss.is_lower_bound,
-        )
-        yield LOST, lost
-    for name, outage in ((WRITE_OUTAGE, impact.writes), (READ_OUTAGE, impact.reads)):
-        if outage is None:
-            continue
+        details = {"largest": loss.largest, "longest_s": loss.longest_s, "at_least": loss.is_lower_bound}
+        yield LOST, _single("loss", "", loss.writes, **details)
+    outages = {name: each for name, each in zip(TOTALS, (impact.writes, impact.reads), strict=True) if each}
+    for name, outage in outages.items():
         partial = outage.partial_s > outage.total_s / 2
-        # Most runs end during some fault. That leaves the cost open only if no longer outage has ended.
-        longest = max(outage.periods, key=lambda each: each.end_s - each.start_s, default=None)
-        at_least = outage.unobserved_s > 0 or (longest is not None and longest.unfinished)
-        yield name, single("outage", "s", outage.total_s, partial=partial, at_least=at_least)
+        yield name, _single("outage", "s", outage.total_s, partial=partial, at_least=outage.is_lower_bound)
     for latency in impact.latencies:
-        yield f"{latency.operation} latency", single("latency", "ms", latency.median_ms)
+        kind: Kind = "detail" if latency.operation.startswith("probe ") else "latency"
+        yield f"{latency.operation} latency", _single(kind, "ms", latency.median_ms)
     for measure in impact.measures:
         if measure.value is not None:
-            yield measure.name, single("workload", measure.unit, measure.value)
+            yield measure.name, _single("workload", measure.unit, measure.value)
+    for name, outage in outages.items():
+        yield TOTALS[name], _measure_longest(outage, impact.faults)
+    yield from _list_details(impact)
+
+
+def _measure_longest(outage: Outage, faults: Sequence[FaultSpan]) -> Figure:
+    longest = max(outage.periods, key=lambda each: each.seconds, default=Period(0, 0))
+    heals = [each.end_s for each in faults if longest.start_s < each.end_s <= longest.end_s]
+    low, high = outage.bounds
+    return _single(
+        "outage",
+        "s",
+        low,
+        partial=longest.partial,
+        at_least=high is None or high - low > max(MAX_MARGIN_S, MIN_DIFFERENCE * low),
+        at_most=high,
+        until_healed=outage.until_healed,
+        outlasts=outage.until_healed and 2 * max(heals, default=inf) < longest.start_s + longest.end_s,
+    )
+
+
+def _list_details(impact: Impact) -> Iterator[tuple[str, Figure]]:
+    """Yield the 99th percentiles, and each operation's figures during the fault that was worst for them."""
+    for each in impact.latencies:
+        yield f"{each.operation} p99", _single("detail", "ms", each.p99_ms)
+    worst: dict[tuple[str, str], float] = {}
+    for each in (latency for fault in impact.faults for latency in fault.latencies):
+        values = {("latency", "ms"): each.median_ms, ("p99", "ms"): each.p99_ms} if each.samples else {}
+        if each.failed_share is not None:
+            values["failures", "%"] = 100 * each.failed_share
+        for (word, unit), value in values.items():
+            key = f"{each.operation} {word}{IN_FAULTS}", unit
+            worst[key] = max(value, worst.get(key, 0.0))
+    for (name, unit), value in worst.items():
+        yield name, _single("detail", unit, value)
 
 
 def _merge(figures: list[Figure]) -> Figure:
     values = [each.median for each in figures]
     seconds = [each.longest_s for each in figures if each.longest_s is not None]
+    limits = [each.at_most for each in figures if each.at_most is not None]
     return msgspec.structs.replace(
         figures[0],
         runs=len(values),
@@ -135,4 +230,7 @@ def _merge(figures: list[Figure]) -> Figure:
         longest_s=max(seconds) if len(seconds) == len(figures) else None,
         partial=any(values) and all(each.partial for each in figures if each.median),
         at_least=any(each.at_least for each in figures),
+        at_most=max(limits) if len(limits) == len(figures) else None,
+        until_healed=any(each.until_healed for each in figures),
+        outlasts=any(each.outlasts for each in figures),
     )

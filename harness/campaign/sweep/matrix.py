@@ -16,6 +16,7 @@ import msgspec
 
 from ...api import registry
 from ...api.errors import UserError, make_unknown_name_error
+from ...api.real_defaults import DEFAULTS
 from ...api.settings import format_setting_value
 from ...api.spec import DERIVED_FIELDS, Spec
 from ...files.text import read_toml
@@ -26,6 +27,7 @@ from ...run.planning.plan import resolve_plan
 from ..coverage import required_situations
 from ..definition import AtLeastOne, Test, apply_options_to_test, parse_test_options
 from ..expect import parse_expected_anomalies
+from .answer import validate_answer
 
 FORMAT_VERSION = 1
 SHIPPED = "chaos_harness.harness.campaign.sweep.matrices"
@@ -50,7 +52,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
 
 DEFAULT_ROW = "defaults"
-MATRIX_ONLY_FIELDS = frozenset({"system", "nemesis", "schedule", "seed", "seeds", "situations"})
+MATRIX_ONLY_FIELDS = frozenset({"system", "nemesis", "seed", "seeds", "situations"})
 """Fields that a row cannot override."""
 
 
@@ -71,7 +73,10 @@ class Matrix(Test, frozen=True, kw_only=True):
     corollaries: dict[str, tuple[str, ...]] = msgspec.field(default_factory=dict)
     """For each anomaly, the other anomalies that are allowed to accompany it if it was predicted."""
     measures: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
-    """The columns of the table of costs that the answer compares, if not all."""
+    """The columns of the table of costs, if not all."""
+    answer: str | msgspec.UnsetType = msgspec.UNSET
+    claims: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The written answer, and the comparisons that the runs must confirm (see the module `answer`)."""
 
 
 class RunCoordinates(msgspec.Struct, frozen=True, order=True):
@@ -146,7 +151,13 @@ def validate_matrix(matrix: Matrix) -> None:
     required_situations(registry.load("systems", matrix.system), "", 0, matrix.situations)
     if matrix.seeds < 1:
         raise UserError(f"matrix '{matrix.name}': seeds: expected at least 1, got {matrix.seeds}")
+    _validate_answer(matrix)
     for row in matrix.rows:
+        if "schedule" in row.changes and matrix.schedule is None:
+            raise UserError(
+                f"matrix '{matrix.name}', row '{row.name}': a row's schedule replaces that of the matrix: "
+                "give the matrix one too, in place of its nemeses"
+            )
         for nemesis in row.predict:
             if nemesis not in matrix.nemeses:
                 raise make_unknown_name_error(
@@ -160,6 +171,21 @@ def validate_matrix(matrix: Matrix) -> None:
                 raise UserError(
                     f"matrix '{matrix.name}', row '{row.name}', nemesis '{nemesis}': {error}"
                 ) from None
+
+
+def _validate_answer(matrix: Matrix) -> None:
+    try:
+        rows = [row.name for row in matrix.rows]
+        validate_answer(matrix.answer or "", matrix.claims or (), matrix.measures or (), rows)
+        if matrix.answer and len(matrix.nemeses) > 1:
+            raise UserError("a written answer compares rows: use one nemesis, or a schedule")
+    except UserError as error:
+        raise UserError(f"matrix '{matrix.name}': {error}") from None
+
+
+def without_answer(matrix: Matrix) -> Matrix:
+    """Return the matrix without its written answer, which does not apply to other faults or fewer rows."""
+    return msgspec.structs.replace(matrix, answer=msgspec.UNSET, claims=msgspec.UNSET)
 
 
 def list_bundled_sweep_definitions() -> list[str]:
@@ -242,13 +268,22 @@ def apply_options_to_matrix(matrix: Matrix, given: Mapping[str, Any]) -> Matrix:
     """
     asked = normalize_nemesis_options(given)
     if "nemeses" in asked:
-        kept = [{n: row.predict[n] for n in row.predict if n in asked["nemeses"]} for row in matrix.rows]
         rows = tuple(
-            msgspec.structs.replace(row, predict=predict)
-            for row, predict in zip(matrix.rows, kept, strict=True)
+            msgspec.structs.replace(
+                row,
+                predict={name: each for name, each in row.predict.items() if name in asked["nemeses"]},
+                changes={key: value for key, value in row.changes.items() if key != "schedule"},
+            )
+            for row in matrix.rows
         )
-        matrix = msgspec.structs.replace(matrix, nemeses=(), rows=rows)
-    return apply_options_to_test(asked, matrix)
+        schedule = matrix.schedule if asked["nemeses"] == ["schedule"] else None
+        matrix = msgspec.structs.replace(without_answer(matrix), nemeses=(), schedule=schedule, rows=rows)
+    changed = apply_options_to_test(asked, matrix)
+    if DEFAULTS.name in matrix.settings and DEFAULTS not in registry.load("systems", changed.system).settings:
+        # An adapter's servers have their real defaults anyway.
+        settings = {name: value for name, value in changed.settings.items() if name != DEFAULTS.name}
+        return msgspec.structs.replace(changed, settings=settings)
+    return changed
 
 
 def _parse_configuration_row(given: Any, at: str) -> Row:

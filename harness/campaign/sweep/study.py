@@ -7,20 +7,29 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ...api import anomalies
+from .answer import fill_slots, list_objections
 from .cells import Cell, group_unshown
+from .matrix import Matrix
 from .trade_off import (
     describe_faults,
-    describe_figures,
-    describe_outcome,
     describe_trade_offs,
     get_meaning,
     join_words,
-    pick_pairs,
     quote_rows,
     sort_anomalies,
 )
 
 CONFIDENCE = 0.95
+
+
+def answer_matrix(matrix: Matrix, cells: Sequence[Cell], unused: Iterable[str] = ()) -> list[str]:
+    """Return the summary of a sweep, which ends with the matrix's written answer if it has one."""
+    summary = summarize_study(cells, unused, matrix.measures or ())
+    if not matrix.answer:
+        return summary
+    if objections := list_objections(matrix.answer, matrix.claims or (), cells):
+        return [*summary[:-1], " ".join(["These runs do not confirm the written answer.", *objections])]
+    return [*summary[:-1], fill_slots(matrix.answer, cells)]
 
 
 def summarize_study(
@@ -41,26 +50,26 @@ def summarize_study(
 
 def _conclude(by_row: Mapping[str, Sequence[Cell]], unused: Sequence[str], measures: Sequence[str]) -> str:
     cells = [cell for in_row in by_row.values() for cell in in_row]
-    if pairs := pick_pairs(cells, measures):
-        sentences = describe_trade_offs(pairs, measures, name_nemesis=len(cells) > len(by_row))
-        if len({(cell.row, cell.nemesis) for pair in pairs for cell in pair}) < len(cells):
-            sentences.append(f"overall, {_describe_findings(by_row)}")
-    elif measures and len(cells) == 1:
-        sentences = [*describe_figures(cells, measures), f"the runs {describe_outcome(cells[0])}"]
-    else:
-        sentences = ["; ".join([_describe_findings(by_row), *describe_figures(cells, measures)])]
-    untested = [f"with '{c.row}' {describe_faults(c.nemesis)}, {c.untested}" for c in cells if c.untested]
+    sentences = [*_list_findings(by_row), *describe_trade_offs(cells, measures)]
+    untested: dict[str, list[Cell]] = {}
+    for cell in cells:
+        if cell.untested:
+            untested.setdefault(cell.untested, []).append(cell)
+    caveats = [f"{_name_cells(some, len(cells))}{reason}" for reason, some in untested.items()]
     # A question about particular measures leaves other hazards to the lines below the answer.
-    caveats = ", and ".join([*untested, *(() if measures else _list_caveats(cells, unused))])
-    if caveats and pairs and len(sentences) < 3:
-        sentences.append(f"however, {caveats}")
-    elif caveats:
-        sentences[-1] += f"; however, {caveats}"
+    caveats += () if measures else _list_caveats(cells, unused)
+    sentences += [f"however, {each}" for each in caveats[:1]] + caveats[1:]
     first, *others = sentences
     return " ".join([f"In short: {first}.", *(f"{each[0].upper()}{each[1:]}." for each in others)])
 
 
-def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
+def _name_cells(cells: Sequence[Cell], total: int) -> str:
+    if len(cells) == total:
+        return ""
+    return f"with {join_words([f'{quote_rows([c.row])} {describe_faults(c.nemesis)}' for c in cells])}, "
+
+
+def _list_findings(by_row: Mapping[str, Sequence[Cell]]) -> list[str]:
     losing: dict[str, tuple[str, ...]] = {}
     for row, cells in by_row.items():
         if under := tuple(
@@ -76,7 +85,7 @@ def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
             wrong.setdefault((names, nemeses), []).append(row)
     silent = [row for row, cells in by_row.items() if not any(c.found for c in cells)]
     proven = [row for row in silent if all(cell.is_conclusive for cell in by_row[row])]
-    parts = [f"data is lost {'; '.join(_describe_lossy_configs(losing))}"] if losing else []
+    parts = [f"data is lost {each}" for each in _describe_lossy_configs(losing)]
     parts += [
         f"{describe_faults(nemeses)} with {quote_rows(rows)}, {_describe_anomalies(*names)}"
         for (names, nemeses), rows in wrong.items()
@@ -84,7 +93,7 @@ def _describe_findings(by_row: Mapping[str, Sequence[Cell]]) -> str:
     parts += [f"nothing was found with {quote_rows(proven)}"] if proven else []
     unknown = [row for row in silent if row not in proven]
     parts += [f"the results are inconclusive for {quote_rows(unknown)}"] if unknown else []
-    return "; ".join(parts)
+    return parts
 
 
 def _list_caveats(cells: Sequence[Cell], unused: Sequence[str]) -> Iterator[str]:
@@ -98,7 +107,7 @@ def _list_caveats(cells: Sequence[Cell], unused: Sequence[str]) -> Iterator[str]
         permitted = " or ".join(dict.fromkeys(each.anomalies[0] for each in hazards))
         verb = "permits" if len(settings) == 1 else "permit"
         runs = f"the runs of {quote_rows(rows)}" if rows else "these runs"
-        yield f"{join_words(settings)} {verb} {permitted}, which {runs} did not show"
+        yield f"{runs} did not show {permitted}, which {join_words(settings)} {verb}"
 
 
 def _describe_anomalies(name: str, *others: str) -> str:

@@ -16,8 +16,10 @@ from typing import Any
 import msgspec
 
 from ...api.errors import UserError
+from ...api.fault_kind import fault_kinds
 from ...api.formatting import format_count
 from ...api.impact import Impact
+from ...api.topology import CLIENT_HOST_PREFIX
 from ...api.versions import parse_series
 from ...files import json_lines
 from ...files.atomic_write import write_atomically
@@ -257,6 +259,20 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "unproven": list(run.unproven or ()),
         **({"unconfirmed": list(run.unconfirmed)} if run.unconfirmed else {}),
         **({"untested": failovers.untested} if failovers and failovers.untested else {}),
+        **({"failovers_s": [each.seconds for each in failovers.takeovers]} if failovers else {}),
+        "servers_struck": _list_struck_servers(run),
         "impact": msgspec.to_builtins(run.impact or None),
         "chaos_version": get_chaos_version(),
     }
+
+
+def _list_struck_servers(run: RunLine) -> list[str]:
+    """Return the servers that a fault stopped or cut off."""
+    kinds = fault_kinds()
+    targets = (
+        target
+        for kind, tally in (run.tested.faults if run.tested else {}).items()
+        if kind in kinds and kinds[kind].leaves != "running"
+        for target in tally.targets
+    )
+    return sorted({each for each in targets if not each.startswith(CLIENT_HOST_PREFIX)})

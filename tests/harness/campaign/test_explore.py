@@ -183,10 +183,7 @@ bugs = ["amnesia"]
         "shows no anomaly without a nemesis (2 valid runs or more each: at 95% confidence, fewer than 78%"
         in done.output
     )
-    assert (
-        "In short: data is lost under toy-kill with 'forgetful'; with 'forgetful' under toy-kill"
-        in done.output
-    )
+    assert "In short: data is lost under toy-kill with 'forgetful'. Writes lost: none without" in done.output
 
 
 @pytest.mark.parametrize(("runs", "share"), [(0, 1.0), (1, 0.95), (59, 0.0495), (300, 0.00994)])

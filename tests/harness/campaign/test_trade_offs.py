@@ -1,6 +1,7 @@
 """The sentences, tables, picture and exports that give both sides of a setting follow its measurements."""
 
 import csv
+import functools
 import io
 import json
 
@@ -12,28 +13,45 @@ from pyarrow import parquet
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.hazards import UnshownHazard
-from chaos_harness.harness.api.impact import Impact, Latency, Loss, LostWrites, Measure, Outage, Period
+from chaos_harness.harness.api.impact import (
+    FaultSpan,
+    Impact,
+    Latency,
+    Loss,
+    LostWrites,
+    Measure,
+    Outage,
+    Period,
+)
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from chaos_harness.harness.campaign.sweep import table
 from chaos_harness.harness.campaign.sweep.cells import summarize_cells
-from chaos_harness.harness.campaign.sweep.figures import Change, compare_figures, summarize_impacts
+from chaos_harness.harness.campaign.sweep.figures import (
+    WRITE_OUTAGE,
+    Change,
+    compare_figures,
+    summarize_impacts,
+)
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row, RunCoordinates
 from chaos_harness.harness.campaign.sweep.study import summarize_study
+from chaos_harness.harness.faults.failovers import Failovers, Takeover
+from chaos_harness.harness.run.checking.tested import FaultTally, Tested
 from chaos_harness.reports.impact_strips import draw_strips
 from chaos_harness.reports.matrix import COLUMNS, render_sweep_results_as_csv, render_sweep_results_as_html
-from chaos_harness.reports.trade_offs import build_tables, format_trade_offs, list_entries
+from chaos_harness.reports.trade_offs import Entry, build_tables, format_trade_offs, list_entries
 from tests.command_line import invoke
 from tests.seeds import examples
 
 
-def run(lost=0, outage=0.0, ms=1.0, lag=None, not_shown=(), **period):
+def run(lost=0, outage=0.0, ms=1.0, lag=None, not_shown=(), at_most=msgspec.UNSET, **period):
     """Return a run from 2 s to 22 s, whose loss and outage begin at 7 s."""
+    periods = (Period(7, 7 + outage, **period),) if outage else ()
     impact = Impact(
         start_s=2,
         end_s=22,
         loss=Loss(writes=lost, groups=(LostWrites(7, 9, lost),) if lost else ()),
-        writes=Outage(outage, outage, (Period(7, 7 + outage, **period),) if outage else ()),
+        writes=Outage(outage, outage, periods, longest_at_most_s=at_most),
         latencies=(Latency(operation="send", median_ms=ms, p99_ms=ms, samples=9),),
         measures=(Measure("lag", lag, "records"),),
         unmeasured={"reads": "nothing reads"},
@@ -61,47 +79,43 @@ def build_matrix(*rows):
     return Matrix(name="m", nemeses=("kill",), rows=tuple(Row(name=name) for name in rows))
 
 
+def summarize(folder, **rows):
+    stored = table.Table(folder, clock=lambda: 0)
+    for name, runs in rows.items():
+        for seed, each in enumerate(runs):
+            stored.add(RunCoordinates(name, "kill", seed), each)
+    return summarize_cells(build_matrix(*rows), stored.read_rows())
+
+
 @pytest.fixture
 def sweep(tmp_path):
-    def summarize(**rows):
-        stored = table.Table(tmp_path, clock=lambda: 0)
-        for name, runs in rows.items():
-            for seed, each in enumerate(runs):
-                stored.add(RunCoordinates(name, "kill", seed), each)
-        return summarize_cells(build_matrix(*rows), stored.read_rows())
-
-    return summarize
+    return functools.partial(summarize, tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("runs", "clause"),
+    ("runs", "sentence"),
     [
-        ([run(0, 5), run(0, 6)], "showed no anomaly, but raised the write outage from 2.0 s to 5.5 s"),
-        ([run(0, 2, 3)] * 2, "showed no anomaly, but raised the send latency from 1.0 ms to 3.0 ms"),
-        (
-            [run()] * 2,
-            "showed no anomaly and lowered the write outage from 2.0 s to 0 s",
-        ),
-        (
-            [run(0, 3), run(0, 15)],
-            "showed no anomaly, and these runs cannot rank the write outage (3.0 to 15.0 s against 2.0 s)",
-        ),
-        (
-            [run(0, 1, unfinished=True)] * 2,
-            "showed no anomaly, and these runs cannot rank the write outage (at least 1.0 s against 2.0 s)",
-        ),
-        ([run(4, 2), run(0, 2)], "lost 0 to 4 acknowledged writes per run (lost-write in 1 of 2 runs)"),
+        ([run(0, 5), run(0, 6)], "Longest write outage: 2.0 s with 'a'; 5.5 s (5.0–6.0) with 'b'."),
+        ([run(0, 2, 3)] * 2, "Send latency: 1.0 ms with 'a'; 3.0 ms with 'b'."),
+        ([run()] * 2, "Longest write outage: 2.0 s with 'a'; none with 'b'."),
+        ([run(0, 9, until_healed=True)] * 2, "2.0 s with 'a'; 9.0 s until the fault ended with 'b'."),
+        ([run(0, 3), run(0, 15)], "These runs cannot rank: longest write outage."),
+        ([run(0, 1, unfinished=True)] * 2, "These runs cannot rank: longest write outage."),
+        ([run(0, 1, until_healed=True)] * 2, "These runs cannot rank: longest write outage."),
+        ([run(0, 2, until_healed=True)] * 2, "These runs cannot rank: longest write outage."),
+        ([run(0, 1, at_most=2.5)] * 2, "These runs cannot rank: longest write outage."),
+        ([run(0, 1, at_most=1.5)] * 2, "Longest write outage: 2.0 s with 'a'; 1.0 s with 'b'."),
+        ([run(0, 2)] * 2, "About the same: longest write outage, send latency."),
+        ([run(3, 2), run(0, 2)], "Writes lost: 11 (10–12) with 'a'; 2 (0–3) with 'b'."),
     ],
 )
-def test_the_first_sentence_follows_the_measurements(sweep, runs, clause):
-    answer = summarize_study(sweep(a=[run(10, 2), run(12, 2)], b=runs))[-1]
-    loss = "'a' lost 10 to 12 acknowledged writes per run (lost-write in 2 of 2 runs)"
-    assert answer.startswith(f"In short: {loss}; 'b' {clause}.")
+def test_the_sentences_follow_the_measurements(sweep, runs, sentence):
+    assert sentence in summarize_study(sweep(a=[run(10, 2), run(12, 2)], b=runs))[-1]
 
 
 def test_a_cost_outside_the_chosen_measures_is_not_denied(sweep):
     answer = summarize_study(sweep(a=[run(5)] * 2, b=[run(0, 9)] * 2), measures=["send latency"])[-1]
-    assert answer.endswith("'b' showed no anomaly. The send latency (1.0 ms) stayed about the same.")
+    assert answer.endswith("Writes lost: 5 with 'a'; none with 'b'. About the same: send latency.")
 
 
 def test_a_cell_without_any_failover_says_so(tmp_path):
@@ -112,29 +126,53 @@ def test_a_cell_without_any_failover_says_so(tmp_path):
         row["untested"] = "no failover was tested"
         cells = summarize_cells(build_matrix("a"), rows)
         assert cells[0].untested == expected
-    assert summarize_study(cells)[-1].endswith("however, with 'a' under kill, no failover was tested.")
+    assert summarize_study(cells)[-1].endswith("However, no failover was tested.")
+
+
+@pytest.mark.parametrize(
+    ("target", "changes", "is_remarked"), [("b1", 0, True), ("b1", 1, False), ("client-1", 0, False)]
+)
+def test_a_broker_sweep_says_if_no_leader_was_replaced(sweep, target, changes, is_remarked):
+    tested = Tested(faults={"partition": FaultTally(1, 1, 1, {target: 1})})
+    line = msgspec.structs.replace(run(), tested=tested, situations={"leader-change": changes})
+    assert ("no failover was tested" in summarize_study(sweep(a=[line]))[-1]) == is_remarked
+
+
+def test_the_failover_time_is_in_every_output(sweep, tmp_path):
+    def fail_over(*seconds):
+        takeovers = tuple(Takeover(0, "kill", "n1", "n2", each) for each in seconds)
+        return msgspec.structs.replace(run(), tested=Tested(failovers=Failovers(takeovers)))
+
+    cells = sweep(a=[fail_over(3.0, 8.0), fail_over(10.0)], b=[fail_over()])
+    [[headings, a, b]] = build_tables(list_entries(cells))
+    assert (headings[1], a[1], b[1]) == ("failover time", "9.0 s (8.0–10.0)", "not measured")
+    stored = msgspec.to_builtins(cells)
+    assert next(csv.DictReader(io.StringIO(render_sweep_results_as_csv(stored))))["failover_time_s"] == "9.0"
+    assert a[1] in render_sweep_results_as_html(msgspec.to_builtins(build_matrix("a", "b")), stored, tmp_path)
+    store(tmp_path, 0, fail_over(3.0, 8.0))
+    assert json.loads((tmp_path / table.ROWS).read_text())["failovers_s"] == [3.0, 8.0]
 
 
 def test_an_outage_that_varies_widely_is_stated_without_a_ranking(sweep):
     answer = summarize_study(sweep(a=[run(5)] * 2, b=[run(0, 3), run(0, 15)]))[-1]
-    assert "'b' showed no anomaly, with 3.0 to 15.0 s against 0 s for the write outage." in answer
+    assert "Longest write outage: none with 'a'; 9.0 s (3.0–15.0) with 'b'." in answer
 
 
 def test_one_seed_is_called_chance(sweep):
     assert "may be chance" in summarize_study(sweep(a=[run()], b=[run(0, 3)]))[-1]
 
 
-def test_a_large_matrix_leads_with_a_loss_and_its_cheapest_cure(sweep):
-    cells = sweep(dear=[run(0, 9, 5)] * 2, lossy=[run(5)] * 2, cheap=[run(0, 3)] * 2, worse=[run(9)] * 2)
-    first, *_, last = summarize_study(cells)[-1].split(". ")
-    assert "'lossy' lost 5" in first and "'cheap' showed no anomaly" in first
-    assert "data is lost under kill with 'lossy' and 'worse'" in last
+def test_four_rows_are_all_named_and_more_only_by_their_extremes(sweep):
+    rows = {name: [run(0, seconds)] * 2 for name, seconds in zip("abcde", (4, 9, 2, 5, 3), strict=True)}
+    assert "outage: from 2.0 s with 'c' to 9.0 s with 'b'." in summarize_study(sweep(**rows))[-1]
+    del rows["e"]
+    assert "4.0 s with 'a'; 9.0 s with 'b'; 2.0 s with 'c'; 5.0 s" in summarize_study(sweep(**rows))[-1]
 
 
 def test_a_caveat_names_its_row(sweep):
     hazard = UnshownHazard(settings=("x=1",), anomalies=("lost-write",))
     answer = summarize_study(sweep(a=[run(5)], b=[run(not_shown=(hazard,))]))[-1]
-    assert answer.endswith("x=1 permits lost-write, which the runs of 'b' did not show.")
+    assert answer.endswith("the runs of 'b' did not show lost-write, which x=1 permits.")
 
 
 @examples(200)
@@ -156,14 +194,38 @@ def test_the_table_never_shows_the_unmeasured_as_zero(sweep):
     assert dict(zip(headings, new, strict=True)) == {
         "configuration": "a",
         "writes lost": "3 (2–4)",
-        "write outage": "4.0 s (3.0–5.0), partial",
-        "read outage": "not measured",
+        "longest write outage": "4.0 s (3.0–5.0), partial",
         "send latency": "1.0 ms",
         "lag": "7 records, measured in 1 of 2 runs",
     }
     assert set(old[1:]) == {"not measured"}
     text = "\n".join(format_trade_offs(entries))
-    assert text.count("Simulated times") == text.count("because nothing reads") == 1
+    assert text.count("because nothing reads") == 1 and "No run had" not in text
+
+
+def test_columns_of_zeros_become_a_note_unless_they_were_chosen(sweep):
+    entries = list_entries(sweep(a=[run(lag=7)]))
+    assert build_tables(entries)[0][0] == ["configuration", "send latency", "lag"]
+    assert "No run had lost writes or a write outage." in format_trade_offs(entries)
+    assert build_tables(entries, measures=["write outage"]) == [
+        [["configuration", "longest write outage"], ["a", "none"]]
+    ]
+
+
+@pytest.mark.parametrize(("during_ms", "is_shown"), [(1.5, False), (600, True)])
+def test_slowness_during_a_fault_gets_a_column(during_ms, is_shown):
+    slow = Latency(operation="send", median_ms=during_ms, p99_ms=900, samples=9)
+    impact = msgspec.structs.replace(run().impact, faults=(FaultSpan(3, 9, "slow", latencies=(slow,)),))
+    [[headings, _]] = build_tables([Entry.of_run("a", impact)])
+    assert headings[2:] == ["send latency in faults"] * is_shown
+
+
+def test_short_timeouts_are_named_with_their_option_and_listed_on_the_page(sweep, tmp_path):
+    impact = msgspec.structs.replace(run().impact, timeouts={"a.ms": 1}, defaults={"a.ms": (1, 9876)})
+    cells = sweep(a=[msgspec.structs.replace(run(), impact=impact)])
+    assert "--set defaults=real" in format_trade_offs(list_entries(cells))[-1]
+    stored = map(msgspec.to_builtins, (build_matrix("a"), cells))
+    assert ">9876<" in render_sweep_results_as_html(*stored, tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -236,8 +298,32 @@ def test_compare_shows_a_new_run_beside_an_old_one(tmp_path):
     assert (new["loss"]["writes"], old) == (4, None)
 
 
-@pytest.mark.parametrize(("last_s", "change"), [(2, Change.HIGHER), (6, Change.UNCLEAR)])
-def test_outage_at_the_end_prevents_a_ranking_only_if_it_is_the_longest(last_s, change):
-    outage = Outage(4 + last_s, max(4, last_s), (Period(7, 11), Period(22 - last_s, 22, unfinished=True)))
+@pytest.mark.parametrize(
+    ("line", "fault_end_s", "text"),
+    [
+        (run(0, 10, until_healed=True), 16, "10.0 s, until the fault ended"),
+        (run(0, 10, until_healed=True), 9, "10.0 s, mostly after the fault"),
+        (run(0, 10, at_most=10.5), 20, "10.0 s"),
+        (run(0, 10, at_most=14), 20, "10.0 to 14.0 s"),
+        (run(0, 0, at_most=4), 20, "0 to 4.0 s"),
+        (run(0, 10, at_most=None), 20, "at least 10.0 s"),
+    ],
+)
+def test_an_outage_is_shown_with_what_limits_it(line, fault_end_s, text):
+    impact = msgspec.structs.replace(line.impact, faults=(FaultSpan(7, fault_end_s, "kill"),))
+    assert summarize_impacts([impact])[WRITE_OUTAGE].format_spread() == text
+
+
+def test_the_table_has_the_longest_outage_and_the_csv_also_their_sum(sweep):
+    impact = msgspec.structs.replace(run().impact, writes=Outage(7, 4, (Period(7, 11), Period(15, 18))))
+    cells = sweep(a=[msgspec.structs.replace(run(), impact=impact)])
+    assert build_tables(list_entries(cells))[0][1][1] == "4.0 s"
+    [row] = csv.DictReader(io.StringIO(render_sweep_results_as_csv(msgspec.to_builtins(cells))))
+    assert (float(row["write_outage_s"]), float(row["longest_write_outage_s"])) == (7, 4)
+
+
+@pytest.mark.parametrize(("unfinished", "change"), [(False, Change.HIGHER), (True, Change.UNCLEAR)])
+def test_an_outage_without_an_upper_bound_is_never_the_shorter_one(unfinished, change):
+    outage = Outage(6, 4, (Period(7, 11), Period(20, 22, unfinished=unfinished)))
     impacts = msgspec.structs.replace(run().impact, writes=outage), run(0, 14).impact
-    assert compare_figures(*(summarize_impacts([each] * 2)["write outage"] for each in impacts)) is change
+    assert compare_figures(*(summarize_impacts([each] * 2)[WRITE_OUTAGE] for each in impacts)) is change

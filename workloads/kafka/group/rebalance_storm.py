@@ -47,6 +47,14 @@ class RebalanceStorm(Group):
             minimum=0,
             maximum=600_000,
         ),
+        Setting(
+            name="storm.crash.share",
+            default=0.05,
+            doc="Fraction of the departures that are crashes, which cost the group a session timeout",
+            scope="workload",
+            minimum=0,
+            maximum=1,
+        ),
     )
     default_concurrency = 8
 
@@ -62,10 +70,11 @@ class RebalanceStorm(Group):
         that the group need not wait for session timeouts.
         """
         often = 1 / float(test.config["storm.turns"])
+        crashes = float(test.config["storm.crash.share"])
         return msgspec.structs.replace(
             super().get_member_failure_settings(test),
-            leave=0.95 * often,
-            crash=0.05 * often,
+            leave=(1 - crashes) * often,
+            crash=crashes * often,
             stall=0.0,
             away_ms=float(test.config["storm.away.ms"]),
         )
