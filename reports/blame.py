@@ -21,6 +21,7 @@ MEANINGS = {
     "project": "a service of the project, which need not be the one that got the fault",
 }
 
+NOT_ESTABLISHED = "not established"
 NO_LIMIT = 2**63 - 1
 """The value that Kafka uses for "unlimited"."""
 
@@ -66,6 +67,11 @@ def is_unstated(anomaly: Mapping[str, Any]) -> bool:
     return isinstance(data, Mapping) and UNSTATED in data
 
 
+def name_blamed(anomaly: Mapping[str, Any]) -> str:
+    """Return the blamed component. A server cannot be blamed for a guarantee that it may never have given."""
+    return NOT_ESTABLISHED if is_unstated(anomaly) else str(anomaly.get("blame", ""))
+
+
 def describe_flaw(flaw: Mapping[str, Any], *, is_aside: bool = False) -> str:
     """Describe the known flaws to which an anomaly of `result.json` is attributed, or those that are named
     beside another cause.
@@ -83,9 +89,9 @@ def describe_flaw(flaw: Mapping[str, Any], *, is_aside: bool = False) -> str:
 def summarize_blame(anomaly: Mapping[str, Any]) -> str:
     """Return the blamed component with the reason, or an empty string if there is no specific reason."""
     reasons = ("permitted_by", "weighed", "proof", "flaw")
-    if not describe_exceeded_tolerance(anomaly) and not any(map(anomaly.get, reasons)):
+    if not (describe_exceeded_tolerance(anomaly) or is_unstated(anomaly) or any(map(anomaly.get, reasons))):
         return ""
-    return f"{anomaly.get('blame')}: {describe_blame(anomaly)}"
+    return f"{name_blamed(anomaly)}: {describe_blame(anomaly)}"
 
 
 def describe_blame(anomaly: Mapping[str, Any]) -> str:
@@ -95,6 +101,8 @@ def describe_blame(anomaly: Mapping[str, Any]) -> str:
     meaning = MEANINGS.get(str(anomaly.get("blame")), "")
     if is_unstated(anomaly):
         meaning = "no client setting explains it, and the adapter states no guarantee about it"
+        if anomaly.get("name") == "lost-write":
+            meaning += "; it is no bug if the server permits it, as asynchronous replication does"
     flaw = anomaly.get("flaw")
     if flaw and anomaly.get("blame") == "server" and not flaw.get("contested"):
         return describe_flaw(flaw)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ..harness.api.formatting import format_count, join_names_as_english_list
 from ..harness.api.impact import Bounds, FaultSpan, Impact, Latency, Outage
 from .advice import replace_control_characters
-from .impact import NOT_MEASURED, format_ms
+from .impact import NOT_MEASURED, format_ms, has_fault_costs
 
 MAX_ROWS = 6
 MAX_PADDING = 72
@@ -35,7 +35,7 @@ def list_spans(impact: Impact) -> list[FaultSpan]:
     The list is empty for a run before 0.13, whose figures belong to no single fault.
     """
     spans = sorted((*impact.faults, *impact.unprovoked), key=lambda span: span.start_s)
-    return spans if any(_list_outages(each) or each.latencies or each.lost for each in spans) else []
+    return spans if has_fault_costs(impact) else []
 
 
 def format_rows(impact: Impact, spans: Sequence[FaultSpan], *, verbose: bool = False) -> list[str]:

@@ -10,7 +10,9 @@ from typing import Any
 import msgspec
 
 from ..harness.api.fault_kind import fault_kinds, get_fault_kind
+from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
+from ..harness.histories.fault_intervals import find_fault_intervals, label_fault
 from .operations import truncate_text
 
 
@@ -46,6 +48,7 @@ def build_timeline_bars_for_faults(faults: Iterable[Op], end_us: int) -> list[Fa
     found: list[FaultBand] = []
     active: dict[tuple[int, str], FaultBand] = {}
     ended: dict[tuple[int, str], FaultBand] = {}
+    faults = list(faults)
     for op in faults:
         value = op.value if isinstance(op.value, dict) else {}
         position: int = value["fault"] if isinstance(value.get("fault"), int) else -1
@@ -73,6 +76,9 @@ def build_timeline_bars_for_faults(faults: Iterable[Op], end_us: int) -> list[Fa
             _apply_fault_result(active[key], op, value)
             if op.type == "fail":
                 active.pop(key).end = time
+    labels = {each.index: label_fault(each) for each in find_fault_intervals(History(faults))}
+    for band in found:
+        band.label = next((labels[index] for index in band.events if index in labels), band.label)
     return _assign_rows(found)
 
 
@@ -125,7 +131,7 @@ def _end_healed_bars(
 
 def _format_fault_label(band: FaultBand, value: dict[str, Any]) -> str:
     """Format a fault's kind, parameters, selector and targets, such as `partition peers leader(orders/0) →
-    b1`.
+    b1`. A fault that took effect gets a label in plain words instead.
     """
     given = value.get("params")
     params = given if isinstance(given, dict) else {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -9,19 +10,40 @@ from ..harness.api.anomalies import checker_anomalies
 from ..harness.api.errors import UserError
 from ..harness.api.registry import Group, is_adapter_file_path, load
 
+MAX_LINE_LENGTH = 160
+"""A longer summary is split into a headline and details, and a longer step is truncated. The HTML report
+has the full text.
+"""
+_HEADLINE = re.compile(r"(\S+ \(\w+\) -> [^:]+|(?:`[^`]*`|\([^()]*\)|[^`(]){40,}?)[:;] (.+)")
+"""Splits a summary after the path of a cycle, or else at the first colon or semicolon that follows
+its subject.
+"""
+
 
 def describe_held(result: Mapping[str, Any], *, names_checkers: bool = True) -> str:
     """Return what a valid `result.json` shows: the statement of its first checker, if that has made one."""
     checkers = list_deciding_checkers(result)
     if not checkers:
         return "no checker ran that can find a violation"
-    held = result.get("held")
-    is_complete = not (result.get("unread_because") or result.get("unchecked"))
-    if isinstance(held, Mapping) and held.get(checkers[0]) and is_complete:
-        return str(held[checkers[0]])
+    if claim := get_claim(result):
+        return claim
     anomalies = (each for checked in get_checker_results(result) for each in checked.get("anomalies") or ())
     by = f" by {', '.join(checkers)}" if names_checkers else ""
     return f"no violation found{by}" + (", apart from the allowed anomalies" if any(anomalies) else "")
+
+
+def get_claim(result: Mapping[str, Any]) -> str:
+    """Return what held according to the first checker, or an empty string if a part was left unchecked."""
+    held, first = result.get("held"), get_checker_results(result)[:1]
+    if not (isinstance(held, Mapping) and first) or result.get("unread_because") or result.get("unchecked"):
+        return ""
+    return str(held.get(str(first[0].get("checker")), ""))
+
+
+def split_summary(summary: str) -> tuple[str, str]:
+    """Split the summary of an anomaly into a headline and its details, which a short one does not have."""
+    parts = _HEADLINE.fullmatch(summary) if len(summary) > MAX_LINE_LENGTH else None
+    return (parts[1], parts[2]) if parts else (summary, "")
 
 
 def collect_definitions(result: Mapping[str, Any]) -> dict[str, str]:

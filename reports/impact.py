@@ -76,6 +76,12 @@ def describe_impact(impact: Impact) -> str:
     return "; ".join([*parts, *(f"{each.name} {format_measure(each)}" for each in impact.measures)])
 
 
+def has_fault_costs(impact: Impact) -> bool:
+    """Return True if any figure belongs to a single fault, which none does in a run before 0.13."""
+    spans = (*impact.faults, *impact.unprovoked)
+    return any(one.writes or one.reads or one.output or one.latencies or one.lost for one in spans)
+
+
 def list_figures(impact: Impact, *, has_rows: bool, verbose: bool = False) -> list[tuple[str, str]]:
     """Return the labelled figures of a whole run. If its faults have their own rows, the outages and the
     latencies need `verbose`.
@@ -147,21 +153,21 @@ def describe_worst(impacts: Sequence[Impact]) -> str:
 def list_impact_lines(result: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return the labelled lines of a run's page: its measures, and the cost of the safe settings."""
     impact = read_impact(result)
-    if impact is None or not (text := describe_impact(impact)):
+    if impact is None:
         return []
     anomalies = (anomaly for each in result.get("results") or () for anomaly in each.get("anomalies") or ())
     costs = dict.fromkeys(describe_safe_cost(result, each) for each in anomalies if each.get("safe_impact"))
-    return [("measured", text), *(("cost", cost) for cost in costs if cost)]
+    figures = list_figures(impact, has_rows=has_fault_costs(impact))
+    return [*(("cost", cost) for cost in costs if cost), *figures]
 
 
 def list_caveats(result: Mapping[str, Any]) -> list[str]:
-    """Return sentences on why a run lacks some measures, and on what its times mean."""
+    """Return sentences on why a run lacks some measures."""
     if (impact := read_impact(result)) is None:
         return []
-    reasons = [
+    return [
         f"The {_NOUNS.get(key, key)} was {NOT_MEASURED}: {why}." for key, why in impact.unmeasured.items()
     ]
-    return list(filter(None, (*reasons, describe_time_scale([impact]))))
 
 
 def _describe_outage(kind: str, outage: Outage | None) -> str:

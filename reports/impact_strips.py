@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import count
 from typing import NamedTuple
 
-from ..harness.api.formatting import format_count
-from ..harness.api.impact import FaultSpan, Impact, LostWrites, Period
+from ..harness.api.impact import Impact
 from ..harness.campaign.sweep.cells import Cell
+from .service import build_service_lanes
 
 MAX_TICKS = 6
 
@@ -19,13 +19,12 @@ class Bar(NamedTuple):
     left: float
     width: float
     title: str
-    partial: bool
+    state: str
 
 
 class Lane(NamedTuple):
-    style: str
     label: str
-    total: str
+    figure: str
     bars: list[Bar]
 
 
@@ -56,25 +55,13 @@ def draw_strips(cells: Sequence[Cell]) -> Picture | None:
 
 
 def _draw_lanes(impact: Impact, axis_s: float) -> Iterator[Lane]:
-    def draw(spans: Iterable[tuple[FaultSpan | Period | LostWrites, str]]) -> list[Bar]:
-        bars = []
-        for span, title in spans:
-            start, end = span.start_s - impact.start_s, span.end_s - impact.start_s
-            left, right = (round(100 * min(max(each / axis_s, 0), 1), 2) for each in (start, end))
-            partial = isinstance(span, Period) and span.partial
-            bars.append(Bar(left, round(right - left, 2), f"{title}, {start:.1f} to {end:.1f} s", partial))
-        return bars
+    def draw(start_s: float, end_s: float, text: str, state: str) -> Bar:
+        start, end = start_s - impact.start_s, end_s - impact.start_s
+        left, right = (round(100 * min(max(each / axis_s, 0), 1), 2) for each in (start, end))
+        return Bar(left, round(right - left, 2), f"{text}, {start:.1f} to {end:.1f} s", state)
 
-    faults = draw((each, each.label) for each in impact.faults)
-    yield Lane("injected", "faults", str(len(faults) or "none"), faults)
-    for label, outage in (("write outage", impact.writes), ("read outage", impact.reads)):
-        if outage is None:
-            yield Lane("unmeasured", label, "not measured", [])
-        else:
-            total = f"{'≥ ' * outage.is_lower_bound}{outage.total_s:.1f} s"
-            yield Lane("outage", label, total, draw((each, label) for each in outage.periods))
-    if impact.loss is None:
-        yield Lane("unmeasured", "writes lost", "not measured", [])
-    else:
-        bars = draw((each, f"{format_count(each.writes, 'write')} lost") for each in impact.loss.groups)
-        yield Lane("loss", "writes lost", str(impact.loss.writes or "none"), bars)
+    faults = [draw(each.start_s, each.end_s, each.label, "injected") for each in impact.faults]
+    yield Lane("faults", str(len(faults) or "none"), faults)
+    for lane in build_service_lanes(impact):
+        bars = [draw(each.start_s, each.end_s, each.text, each.state) for each in lane.stretches]
+        yield Lane(lane.name, lane.figure, bars)

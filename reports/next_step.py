@@ -85,6 +85,11 @@ def suggest_next_step(
     )
 
 
+def describe_tested_fix(settings: Mapping[str, Any]) -> str:
+    changes = " and ".join(f"`{name}={format_setting_value(value)}`" for name, value in settings.items())
+    return f"set {changes}" if changes else ""
+
+
 def format_safe_command(violations: Sequence[Group], result: Mapping[str, Any]) -> str:
     """Return the run's command with the settings that prevented its first violation in a rerun, or ""."""
     fix = violations[0].witnesses[0].tested_fix if violations and violations[0].witnesses else {}

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from ..harness.api.events import ClientHost, DescribedEvent, Exited, describe_events, get_event_kind
-from ..harness.api.formatting import join_names_as_english_list
+from ..harness.api.formatting import format_count, join_names_as_english_list
 from ..harness.api.front_end import find_front_end
 from ..harness.api.hazards import UnshownHazard
 from ..harness.api.node import NodeEvent
@@ -19,20 +19,23 @@ from ..harness.run.recording import ENDED_EARLY
 from ..harness.run.stored import repro
 from ..harness.run.stored.crash_state import CrashState
 from . import needs
-from .blame import explain_invalid_verdict, is_unstated
+from .blame import NOT_ESTABLISHED, explain_invalid_verdict
 from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
+from .defaults import build_defaults_table
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
+from .fault_table import FaultTable, build_fault_table
 from .faults import FaultBand, build_timeline_bars_for_faults
-from .findings import collect_definitions, get_checker_results, load_optional_plugin
+from .findings import collect_definitions, get_checker_results, get_claim, load_optional_plugin
 from .hazards import read_hazards
-from .impact import list_caveats, list_impact_lines
+from .impact import list_caveats, list_impact_lines, list_time_caveats, read_impact
 from .lag import Lag, build_lag_chart
 from .lanes import Lane, build_lanes
-from .next_step import REPLAY_STATE, format_safe_command, suggest_next_step
+from .next_step import REPLAY_STATE, describe_tested_fix, format_safe_command, suggest_next_step
 from .operations import OUTCOMES, Columns, encode_as_json_text, encode_operations_as_columns, truncate_text
 from .ownership import Ownership, build_ownership_chart
 from .run_directory import Run
 from .server_logs import LogExcerpt, select_log_excerpts
+from .service import ServiceLane, build_service_lanes
 from .skew import Skew, build_partition_imbalance_chart
 from .stalls import format_stall_evidence
 from .tested import (
@@ -50,6 +53,12 @@ from .witness import group_anomalies_by_name, index_evidence
 
 VERDICTS = ("valid", "invalid", "unknown")
 MAX_METRICS = 300
+BROKEN = "Broken guarantee"
+GUARANTEE_LABELS = {
+    "configuration": "Guarantee that these settings lack",
+    NOT_ESTABLISHED: "Expected, but not stated by the adapter",
+}
+"""The label of the violated guarantee, for each blame that does not mean that it was broken."""
 PHASES = (
     ("main_ns", "faults and load"),
     ("main_end_ns", "healing"),
@@ -77,6 +86,7 @@ class Data(msgspec.Struct, frozen=True):
     totals: Totals | None = None
     start: int = 0
     """The start of the time axis. The clock of an imported history may have started long before it."""
+    service: list[ServiceLane] = []
 
 
 class NamedValue(msgspec.Struct, frozen=True):
@@ -145,10 +155,14 @@ class Page(msgspec.Struct, frozen=True):
     caveats: list[str] = []
     broken: str = ""
     """The guarantee that the first violation breaks."""
-    is_unstated: bool = False
-    """True if the adapter states no guarantee about any of the violations."""
     safe_command: str = ""
     stall_evidence: list[str] = []
+    broken_label: str = BROKEN
+    fix: str = ""
+    """The settings that prevented the first violation in a rerun."""
+    fault_table: FaultTable = msgspec.field(default_factory=lambda: FaultTable([], []))
+    time_caveats: list[str] = []
+    real_defaults: list[list[str]] = []
 
 
 def build_report_template_data(run: Run) -> Page:
@@ -191,13 +205,20 @@ def build_report_template_data(run: Run) -> Page:
         missing.insert(0, "the run was interrupted, so only the recorded part was checked")
     situations = _situation_counts(result, str(spec.get("system", "")))
     changed, defaults = _split_settings(spec)
+    impact = read_impact(result)
+    first = violations[0].witnesses[0] if violations else None
     return Page(
         title=_format_report_title(spec) or run.name,
         verdict=verdict,
         headline="The cluster did not recover."
         if verdict == "unknown" and why_not_recovered(result)
         else format_verdict_headline(
-            verdict, violations, ops, _count_faults_that_took_effect(result, shown), of_a_run=bool(spec)
+            verdict,
+            violations,
+            ops,
+            _count_faults_that_took_effect(result, shown),
+            of_a_run=bool(spec),
+            held=get_claim(result),
         ).removesuffix(".")
         + f"{describe_omitted_scenarios([result])}.",
         explanation=_explain_verdict(verdict, violations, result),
@@ -208,8 +229,12 @@ def build_report_template_data(run: Run) -> Page:
         not_shown=read_hazards(result),
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
-        broken=next((each.guarantee for each in violations if each.guarantee), ""),
-        is_unstated=all(is_unstated(each) for each in anomalies if not each.get("allowed")),
+        broken=violations[0].guarantee if violations else "",
+        broken_label=GUARANTEE_LABELS.get(first.blame, BROKEN) if first else BROKEN,
+        fix=describe_tested_fix(first.tested_fix) if first else "",
+        fault_table=build_fault_table(shown, impact),
+        time_caveats=[f"Times: {text}." for _, text in list_time_caveats(impact)] if impact else [],
+        real_defaults=build_defaults_table([impact] if impact else [])[1:],
         safe_command=format_safe_command(violations, result),
         all_the_same=explain_invalid_verdict(
             str(result.get("promise") or ""),
@@ -247,6 +272,7 @@ def build_report_template_data(run: Run) -> Page:
             anomalies=[(w.number, [o.index for o in w.ops]) for g in found for w in g.witnesses],
             excerpt=excerpt,
             totals=totals,
+            service=build_service_lanes(impact) if impact and impact.longest_outage_s is not None else [],
             start=0
             if spec
             else min([totals.start if totals else end, *(op.time // 1_000 for op in run.history.ops[:1])]),
@@ -270,17 +296,23 @@ def build_report_template_data(run: Run) -> Page:
 
 
 def format_verdict_headline(
-    verdict: str, violations: Sequence[Family], ops: Mapping[str, int], faults: int, *, of_a_run: bool = True
+    verdict: str,
+    violations: Sequence[Family],
+    ops: Mapping[str, int],
+    faults: int,
+    *,
+    of_a_run: bool = True,
+    held: str = "",
 ) -> str:
     """Return the verdict as one sentence."""
     under = f"{sum(ops.values()):,} operations"
     if faults or of_a_run:
-        under += f" under {faults} fault{'' if faults == 1 else 's'}"
+        under += f" under {format_count(faults, 'fault')}" if faults else " without injected faults"
     match verdict:
         case "valid" if ops.get("ok") == 0:
             return f"Nothing was tested: no success in {under}."
         case "valid":
-            return f"No violation in {under}."
+            return f"{held[0].upper()}{held[1:]} ({under})." if held else f"No violation in {under}."
         case "invalid":
             causes = ", ".join(_format_anomaly_name_with_count(g) for g in violations if g.follows is None)
             following = join_names_as_english_list(
@@ -383,7 +415,9 @@ def _collect_run_metadata(run: Run, ops: Mapping[str, int], end: int) -> list[Na
     result = run.result
     simulated = " simulated" if is_simulated(str(spec.get("backend"))) else ""
     facts = [
-        NamedValue("Operations", f"{ops['ok']:,} ok, {ops['fail']:,} fail, {ops['info']:,} info"),
+        NamedValue(
+            "Operations", f"{ops['ok']:,} ok, {ops['fail']:,} fail, {ops['info']:,} info (outcome unknown)"
+        ),
         NamedValue("Length", f"{end / 1e6:.1f} s{simulated}"),
     ]
     if result.get("wall_seconds"):

@@ -4,7 +4,6 @@ it, and add colour only if asked to.
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
@@ -22,7 +21,13 @@ from .blame import summarize_blame
 from .checklist import describe_omitted_scenarios, format_checklist
 from .consequences import severity_sort_key
 from .fault_costs import format_rows, list_spans
-from .findings import collect_definitions, describe_held, list_deciding_checkers
+from .findings import (
+    MAX_LINE_LENGTH,
+    collect_definitions,
+    describe_held,
+    list_deciding_checkers,
+    split_summary,
+)
 from .hazards import format_hazards, read_hazards
 from .impact import describe_safe_cost, list_figures, list_time_caveats, read_impact
 from .needs import describe_needed_faults
@@ -43,14 +48,6 @@ from .tested import (
 COLOURS = {"valid": "\x1b[32m", "invalid": "\x1b[31m", "unknown": "\x1b[33m"}
 RESET = "\x1b[0m"
 OUTCOMES = {"ok": "successful", "fail": "failed", "info": "with an unknown outcome"}
-MAX_LINE_LENGTH = 160
-"""A longer summary is split into a headline and details, and a longer step is truncated. The HTML report
-has the full text.
-"""
-_HEADLINE = re.compile(r"(\S+ \(\w+\) -> [^:]+|(?:`[^`]*`|\([^()]*\)|[^`(]){40,}?)[:;] (.+)")
-"""Splits a summary after the path of a cycle, or else at the first colon or semicolon that follows
-its subject.
-"""
 
 
 def format_run_summary(
@@ -193,7 +190,7 @@ def _format_invalid(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[
     failure = [f"  {replace_control_characters(text)}" for text in (why_not_recovered(result),) if text]
     if not worst:
         return ["invalid: a guarantee was violated", *failure]
-    meaning = collect_definitions(result).get(str(worst[0].get("name")))
+    meaning = collect_definitions(result).get(str(worst[0].get("name")), "").partition("; ")[0]
     lines = [
         replace_control_characters(f"invalid: {counts[0]}" + (f": {meaning}" if meaning else "")),
         *failure,
@@ -221,11 +218,8 @@ def format_cost(result: Mapping[str, Any], anomaly: Mapping[str, Any]) -> list[s
 
 def format_anomaly(anomaly: Mapping[str, Any]) -> list[str]:
     """Return the indented lines for an anomaly of `result.json`: a headline, numbered steps and details."""
-    text = replace_control_characters(str(anomaly.get("summary", "")))
-    parts = _HEADLINE.fullmatch(text) if len(text) > MAX_LINE_LENGTH else None
-    if parts is None:
-        return [f"  {text}", *format_steps(anomaly)]
-    return [f"  {parts[1]}", *format_steps(anomaly), f"  details    {parts[2]}"]
+    headline, details = split_summary(replace_control_characters(str(anomaly.get("summary", ""))))
+    return [f"  {headline}", *format_steps(anomaly), *_label("details", details)]
 
 
 def format_steps(anomaly: Mapping[str, Any]) -> list[str]:

@@ -24,11 +24,12 @@ from .anomaly_tables import (
     replica_table,
     transaction_table,
 )
-from .blame import describe_blame
+from .blame import describe_blame, name_blamed
 from .consequences import Consequence, map_to_causes
 from .consequences import severity_sort_key as urgency
 from .cycles import CyclePicture, build_cycle_diagram
 from .faults import FaultBand
+from .findings import split_summary
 from .offsets import Strip, build_offset_table, is_range_read
 from .operations import (
     format_event_fields,
@@ -129,6 +130,11 @@ class Witness(msgspec.Struct, frozen=True):
     """True if the blame names a setting and its safe value."""
     tested_fix: dict[str, Any] = {}
     """The settings with which a rerun did not show the anomaly."""
+
+    @property
+    def headline(self) -> str:
+        """The summary without the details that the steps repeat."""
+        return split_summary(self.summary)[0] if len(self.story) > 1 else self.summary
 
 
 class Group(msgspec.Struct, frozen=True):
@@ -244,7 +250,7 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
         number=number,
         name=str(anomaly.get("name", "?")),
         summary=str(anomaly.get("summary", "")),
-        blame=str(anomaly.get("blame", "")),
+        blame=name_blamed(anomaly),
         blame_means=describe_blame(anomaly),
         decisive="" if anomaly.get("proof") else next((step.text for step in story if step.decisive), ""),
         remedy=str(anomaly.get("remedy") or ""),

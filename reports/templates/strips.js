@@ -1,4 +1,4 @@
-// Panels drawn by hand on canvas: faults, clients, cluster lanes, and the axis at the bottom.
+// Panels drawn by hand on canvas: faults, outages, clients, cluster lanes, and the axis at the bottom.
 
 const strips = [];
 const FONT = "system-ui, -apple-system, 'Segoe UI', sans-serif";
@@ -39,11 +39,11 @@ function fitted(ctx, text, room) {
   return end > 2 ? `${text.slice(0, end)}…` : "";
 }
 
-function hatched(ctx, x, y, width, height, stroke) {
+function hatched(ctx, x, y, width, height, stroke, thickness = 1) {
   ctx.save();
   ctx.beginPath(); ctx.rect(x, y, width, height); ctx.clip();
   ctx.strokeStyle = stroke;
-  ctx.lineWidth = 1;
+  ctx.lineWidth = thickness;
   ctx.beginPath();
   for (let at = Math.floor((x - height) / 6) * 6; at < x + width; at += 6) { ctx.moveTo(at, y + height); ctx.lineTo(at + height, y); }
   ctx.stroke();
@@ -66,8 +66,24 @@ function visible(start, end) {
 }
 
 // Faults.
-const FAULT_ROW = 24;
 const faultRows = Math.max(1, ...raw.bands.map((b) => b.row + 1));
+const LINE = 13, LABEL_LINES = !raw.bands.length || faultRows > 4 ? 1 : faultRows > 2 ? 2 : 3, FAULT_ROW = 11 + LINE * LABEL_LINES;
+
+// Breaks a label into lines of whole words. Returns none if too few words fit to tell what the fault was.
+function wrapped(ctx, text, room) {
+  const words = text.split(" "), lines = [];
+  let used = 0;
+  while (used < words.length && lines.length < LABEL_LINES) {
+    let end = used;
+    const isLast = lines.length === LABEL_LINES - 1;
+    const line = (to) => words.slice(used, to).join(" ") + (isLast && to < words.length ? "…" : "");
+    while (end < words.length && ctx.measureText(line(end + 1)).width <= room) end++;
+    if (end === used) break;
+    lines.push(line(end));
+    used = end;
+  }
+  return used >= Math.min(4, words.length) ? lines : [];
+}
 const howItWent = (b) => (b.outcome === "fail" ? "had no target" : b.outcome === "info" ? "raised an error" : b.verified === true ? "took effect" : b.verified === false ? "did not take effect" : "not probed");
 
 stripPanel("faults", () => faultRows * FAULT_ROW + 4, (ctx, width, tall) => {
@@ -87,12 +103,11 @@ stripPanel("faults", () => faultRows * FAULT_ROW + 4, (ctx, width, tall) => {
     ctx.strokeRect(at[0] + 0.5, y + 0.5, at[1] - 1, FAULT_ROW - 5);
     ctx.setLineDash([]);
     if (proven) { ctx.fillStyle = colour.fault; ctx.fillRect(at[0], y, 3, FAULT_ROW - 4); }
-    // The label stays inside its band. If its first word does not fit, the fault's number refers to the table below.
-    const room = at[1] - 12, number = String(band.fault);
-    const cut = fitted(ctx, band.label, room), isReadable = cut.startsWith(band.label.split(" ")[0]);
-    const label = isReadable ? cut : ctx.measureText(number).width <= room ? number : "";
+    // The label stays inside its band. If it does not fit, the fault's number refers to the table.
+    const lines = wrapped(ctx, band.label, at[1] - 10), number = `#${band.fault}`;
     ctx.fillStyle = colour.text;
-    ctx.fillText(label, at[0] + 8, y + FAULT_ROW / 2 - 2);
+    lines.forEach((line, i) => ctx.fillText(line, at[0] + 7, y + 10 + i * LINE));
+    if (!lines.length && ctx.measureText(number).width <= at[1] - 5) ctx.fillText(number, at[0] + 4, y + 10);
   }
   ctx.restore();
 }, (x, y) => {
@@ -101,6 +116,37 @@ stripPanel("faults", () => faultRows * FAULT_ROW + 4, (ctx, width, tall) => {
   if (!band) return null;
   const links = band.links.length ? `\n${band.links.length} links: ${band.links.slice(0, 6).map((l) => l.join("→")).join(", ")}${band.links.length > 6 ? " …" : ""}` : "";
   return { text: `fault ${band.fault}: ${band.label}\n${clock(seconds(band.start))} to ${clock(seconds(band.end))}, ${howItWent(band)}${band.detail ? `: ${band.detail}` : ""}${links}` };
+});
+
+// Outages and lost writes. Time that no stretch covers was not observed, and stays blank.
+const SERVICE_ROW = 20;
+
+stripPanel("service", () => Math.max(1, raw.service.length) * SERVICE_ROW + 6, (ctx, width, tall) => {
+  grid(ctx, tall);
+  raw.service.forEach((lane, i) => {
+    const y = i * SERVICE_ROW + 4, high = SERVICE_ROW - 5;
+    gutterText(ctx, gutter() < 100 ? lane.name.split(" ").pop() : lane.name, y + high / 2);
+    ctx.save();
+    clipPlot(ctx, tall);
+    ctx.fillStyle = colour.muted;
+    if (!lane.stretches.length) ctx.fillText(lane.figure, gutter() + 8, y + high / 2);
+    for (const stretch of lane.stretches) {
+      const at = visible(stretch.start_s, stretch.end_s);
+      if (!at) continue;
+      const isSolid = stretch.state === "stopped" || stretch.state === "lost";
+      ctx.fillStyle = isSolid ? colour.invalid : stretch.state === "served" ? colour.served : colour.panel;
+      ctx.fillRect(at[0], y, Math.max(2, at[1]), high);
+      if (stretch.state === "partial") hatched(ctx, at[0], y, at[1], high, colour.invalid, 2.5);
+      const label = stretch.state === "lost" ? stretch.text : `${(stretch.end_s - stretch.start_s).toFixed(1)} s`;
+      ctx.fillStyle = colour.panel;
+      if (isSolid && ctx.measureText(label).width <= at[1] - 8) ctx.fillText(label, at[0] + 4, y + high / 2);
+    }
+    ctx.restore();
+  });
+}, (x, y) => {
+  const lane = raw.service[Math.floor((y - 4) / SERVICE_ROW)], time = timeOf(x), near = (axis.max - axis.min) / plotWidth() * 2;
+  const stretch = lane?.stretches.findLast((s) => s.start_s - near <= time && time <= s.end_s + near);
+  return stretch ? { text: stretch.text } : null;
 });
 
 // Clients: the operations of each slot as bars.

@@ -24,7 +24,7 @@ const timeOf = (x) => axis.min + ((x - gutter()) / plotWidth()) * (axis.max - ax
 const colour = {};
 function readColours() {
   const style = getComputedStyle(document.documentElement);
-  for (const name of ["text", "muted", "rule", "panel", "ok", "fail", "info", "fault", "fault-fill", "weak", "accent",
+  for (const name of ["text", "muted", "rule", "panel", "ok", "fail", "info", "fault", "fault-fill", "weak", "accent", "invalid", "served",
     "who-0", "who-1", "who-2", "who-3", "who-4", "who-5", "on-who"]) colour[name] = style.getPropertyValue(`--${name}`).trim();
 }
 readColours();
