@@ -110,6 +110,8 @@ def _differing_fields(held: list[Any]) -> list[str]:
         return []
     names = {str(name): None for one in present for name in one}
     different = [name for name in names if len({str(one.get(name)) for one in present}) > 1]
+    # A nonce only breaks ties, and means nothing to a reader.
+    different = [name for name in different if name != "nonce"] or different
     return sorted(different, key=lambda name: max(len(str(one.get(name))) for one in present))
 
 

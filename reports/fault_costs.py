@@ -7,17 +7,16 @@ from typing import NamedTuple
 
 from ..harness.api.formatting import format_count, join_names_as_english_list
 from ..harness.api.impact import Bounds, FaultSpan, Impact, Latency, Outage
-from .advice import replace_control_characters
-from .impact import NOT_MEASURED, format_ms, has_fault_costs
+from .advice import LABEL_WIDTH, replace_control_characters
+from .impact import MARGIN_S, NOT_MEASURED, format_ms, has_fault_costs, is_slower
 
 MAX_ROWS = 6
 MAX_PADDING = 72
 """A longer label does not widen the column of the others."""
 NO_FAULT = "no injected fault"
+OWN_FAULTS_MARK = "*"
+OWN_FAULTS = "the workload also crashed or stalled a client then, which may have prolonged it"
 MIN_SAMPLES = 5
-SLOWER = 3
-MIN_DELAY_MS = 50
-"""A latency is notable if it is `SLOWER` times that outside faults, and this much longer."""
 MIN_FAILED_SHARE = 0.05
 """A share of failed requests is notable if it exceeds that outside faults by this much."""
 
@@ -39,21 +38,31 @@ def list_spans(impact: Impact) -> list[FaultSpan]:
 
 
 def format_rows(impact: Impact, spans: Sequence[FaultSpan], *, verbose: bool = False) -> list[str]:
-    """Return the terminal's rows in order of time: those of the costliest faults, or with `verbose` all."""
-    shown = list(spans)
-    if len(spans) > MAX_ROWS and not verbose:
-        worst = sorted(spans, key=lambda span: _rank(span, impact), reverse=True)[: MAX_ROWS - 1]
-        shown = sorted(worst, key=lambda span: span.start_s)
-    labels = [replace_control_characters(span.label or NO_FAULT) for span in shown]
-    width = max((len(label) for label in labels if len(label) <= MAX_PADDING), default=0)
+    """Return the terminal's rows in order of time: all with `verbose`, and otherwise those of the costliest
+    faults and of the worst unprovoked outage of each cause.
+    """
+    unprovoked = {(span.start_s, span.label) for span in impact.unprovoked}
+    shown = [span for span in spans if verbose or (span.start_s, span.label) not in unprovoked]
+    omitted = len(shown) - (MAX_ROWS - 1) if len(shown) > MAX_ROWS and not verbose else 0
+    shown = sorted(shown, key=lambda span: _rank(span, impact), reverse=True)[: len(shown) - omitted]
+    causes: dict[str, list[FaultSpan]] = {}
+    for span in () if verbose else (each for each in spans if (each.start_s, each.label) in unprovoked):
+        causes.setdefault(span.label or NO_FAULT, []).append(span)
+    rows = [(span, span.label or NO_FAULT, "") for span in shown]
+    for label, same in causes.items():
+        remark = f" (the worst of {len(same)})" if len(same) > 1 else ""
+        rows.append((max(same, key=lambda span: _rank(span, impact)), label, remark))
+    rows.sort(key=lambda row: row[0].start_s)
+    width = max((len(label) for _, label, _ in rows if len(label) <= MAX_PADDING), default=0)
     lines = [
-        f"  {f'at {span.start_s:.1f} s':<10} {label:<{width}}  "
-        + replace_control_characters(describe_cost(span, impact, verbose=verbose))
-        for span, label in zip(shown, labels, strict=True)
+        (f"at {span.start_s:.1f} s", f"{label:<{width}}  {describe_cost(span, impact, verbose=verbose)}{end}")
+        for span, label, end in rows
     ]
-    if omitted := len(spans) - len(shown):
-        lines.append(f"  {'and':<10} {omitted} more that cost no more than these; --verbose lists them all")
-    return lines
+    if omitted:
+        lines.append(("and", f"{omitted} more faults that cost no more; --verbose lists them"))
+    if any(_has_own_faults(span) for span, _, _ in rows):
+        lines.append((OWN_FAULTS_MARK, OWN_FAULTS))
+    return [f"  {label:<{LABEL_WIDTH}} {replace_control_characters(text)}" for label, text in lines]
 
 
 def describe_costliest(impacts: Mapping[int, Impact]) -> str:
@@ -63,20 +72,19 @@ def describe_costliest(impacts: Mapping[int, Impact]) -> str:
         return ""
     seed, impact, span = max(costly, key=lambda each: _rank(each[2], each[1]))
     text = f"seed {seed}, at {span.start_s:.1f} s, {span.label or NO_FAULT}: {describe_cost(span, impact)}"
-    return replace_control_characters(text)
+    return replace_control_characters(
+        f"{text} ({OWN_FAULTS_MARK} {OWN_FAULTS})" if _has_own_faults(span) else text
+    )
 
 
 def describe_cost(span: FaultSpan, impact: Impact, *, verbose: bool = False) -> str:
     """Return what a fault cost, as in `writes stopped for 5.8 s, output for 11.1 s`."""
-    parts = [f"{format_lost(span.lost)} lost"] if span.lost and span.lost.high != 0 else []
-    if stops := _describe_stops(span):
-        parts.append(stops)
+    parts = [f"{format_lost(span.lost)} lost"] if span.lost and any(span.lost) else []
+    parts += [_describe_stops(span) or _describe_service(span), *_list_unobserved(span)]
     # Requests that wait for the end of an outage are slow too, which is not worth a mention.
-    if verbose or not any(each and each.longest_s for each in (span.writes, span.reads)):
+    if verbose or not any(each.longest_s for each in _list_outages(span).values()):
         slow = [text for each in pair_latencies(span, impact) if (text := _describe_slowdown(each))]
         parts += slow if verbose else slow[:1]
-    if not stops:
-        parts.insert(bool(span.lost and span.lost.high != 0), _describe_service(span))
     return "; ".join(parts)
 
 
@@ -92,9 +100,9 @@ def format_bounds(outage: Outage | None) -> str:
     """Return both bounds of the longest outage, as in `5.8 to 6.3 s`."""
     if outage is None:
         return NOT_MEASURED
-    if not outage.longest_s:
-        return f"none seen, {outage.unobserved_s:.1f} s unobserved" if outage.unobserved_s else "none"
     low, high = outage.bounds
+    if not low:
+        return "unknown" if high is None else f"at most {high:.1f} s" if high else "none"
     text = f"{low:.1f} s"
     if high is None:
         text = f"at least {text}"
@@ -126,8 +134,9 @@ def _describe_stops(span: FaultSpan) -> str:
     stopped: dict[str, list[str]] = {}
     for name, outage in _list_outages(span).items():
         if outage.longest_s:
-            subject = f"some {name}" if _is_partial(outage) else name
-            stopped.setdefault(_describe_length(outage), []).append(subject)
+            subject = "some " * _is_partial(outage) + name
+            mark = OWN_FAULTS_MARK if name == "output" and span.has_own_faults else ""
+            stopped.setdefault(_describe_length(outage, span), []).append(subject + mark)
     return ", ".join(
         f"{_join_subjects(names)} {'' if place else 'stopped '}{length}"
         for place, (length, names) in enumerate(stopped.items())
@@ -140,25 +149,50 @@ def _join_subjects(names: Sequence[str]) -> str:
     return join_names_as_english_list(sorted(names, key=lambda name: name.startswith("some ")))
 
 
-def _describe_length(outage: Outage) -> str:
-    if outage.bounds.high is None:
-        return f"for at least {outage.longest_s:.1f} s"
-    if outage.until_healed:
-        return "until the fault ended"
-    return f"for {'at least ' * (outage.unobserved_s > 0)}{outage.longest_s:.1f} s"
+def _has_own_faults(span: FaultSpan) -> bool:
+    return bool(span.has_own_faults and span.output and span.output.longest_s)
+
+
+def _describe_length(outage: Outage, span: FaultSpan) -> str:
+    low, high = outage.bounds
+    if high is None:
+        return f"for at least {low:.1f} s"
+    length = f"for {low:.1f} s" if high - low < MARGIN_S else f"for {low:.1f} to {high:.1f} s"
+    if not outage.until_healed:
+        return length
+    last = max(period.end_s for period in outage.periods if period.until_healed)
+    if last - span.end_s >= MARGIN_S:
+        return f"until {last - span.end_s:.1f} s after the fault ended"
+    is_late = low <= span.end_s - span.start_s - MARGIN_S
+    return f"{length} until the fault ended" if is_late else "until the fault ended"
 
 
 def _describe_service(span: FaultSpan) -> str:
-    """Describe a fault during which no outage was seen. What was not observed does not count as served."""
+    """Describe a fault during which no outage was proven."""
     outages = _list_outages(span)
     if not outages:
         return f"outages {NOT_MEASURED}"
-    if unobserved := max(each.unobserved_s for each in outages.values()):
-        return f"no outage seen, but {unobserved:.1f} s were not observed"
-    if missing := [name for name in ("writes", "reads") if name not in outages]:
-        measured = " or ".join(outages)
-        return f"no outage of {measured} ({join_names_as_english_list(missing)} {NOT_MEASURED})"
-    return "no outage"
+    if any(_is_unobserved(each) for each in outages.values()):
+        return "no outage seen"
+    longest = max(each.bounds.high or 0 for each in outages.values())
+    text = f"no outage over {longest:.1f} s" if longest else "no outage"
+    missing = [name for name in ("writes", "reads") if name not in outages]
+    return f"{text} ({join_names_as_english_list(missing)} {NOT_MEASURED})" if missing else text
+
+
+def _is_unobserved(outage: Outage) -> bool:
+    low, high = outage.bounds
+    return not low and (high is None or high > 2 * MARGIN_S)
+
+
+def _list_unobserved(span: FaultSpan) -> list[str]:
+    """Name the work that may have stopped for long, although no outage of it was proven."""
+    return [
+        f"{name} unobserved " + ("until the end" if high is None else f"for {high:.1f} s")
+        for name, outage in _list_outages(span).items()
+        if _is_unobserved(outage)
+        for high in (outage.bounds.high,)
+    ]
 
 
 def _describe_slowdown(slowdown: Slowdown) -> str:
@@ -178,7 +212,7 @@ def _list_changes(during: Latency, usual: Latency) -> Iterator[tuple[str, str]]:
         ("median", during.median_ms, usual.median_ms),
         ("99th percentile", during.p99_ms, usual.p99_ms),
     ):
-        if now >= max(SLOWER * before, before + MIN_DELAY_MS):
+        if is_slower(now, before):
             yield f"{name} {format_ms(now)}", format_ms(before)
             break
     if (during.failed_share or 0) >= (usual.failed_share or 0) + MIN_FAILED_SHARE:
@@ -191,7 +225,8 @@ def _rank(span: FaultSpan, impact: Impact) -> tuple[float, ...]:
     lost = span.lost or Bounds(0, 0)
     return (
         lost.high or lost.low,
-        any(each.bounds.high is None for each in outages),
+        any(each.longest_s and each.bounds.high is None for each in outages),
         max((each.longest_s for each in outages), default=0),
+        any(map(_is_unobserved, outages)),
         sum(bool(_describe_slowdown(each)) for each in pair_latencies(span, impact)),
     )

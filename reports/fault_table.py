@@ -61,6 +61,8 @@ def _list_cells(span: FaultSpan) -> dict[str, list[str]]:
     cells = {"Write outage": [format_bounds(span.writes)], "Read outage": [format_bounds(span.reads)]}
     if span.output is not None:
         cells["Output outage"] = [format_bounds(span.output)]
+        if span.has_own_faults:
+            cells["Output outage"].append("(the workload also crashed or stalled a client)")
     if span.lost is not None:
         cells["Lost"] = ["none" if span.lost.high == 0 else format_lost(span.lost)]
     if span.latencies:

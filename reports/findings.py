@@ -40,6 +40,11 @@ def get_claim(result: Mapping[str, Any]) -> str:
     return str(held.get(str(first[0].get("checker")), ""))
 
 
+def is_unacknowledged(anomaly: Mapping[str, Any]) -> bool:
+    """Return True for a loss of only such writes as were read, but never acknowledged."""
+    return anomaly.get("unacknowledged") == (anomaly.get("affected") or 1)
+
+
 def split_summary(summary: str) -> tuple[str, str]:
     """Split the summary of an anomaly into a headline and its details, which a short one does not have."""
     parts = _HEADLINE.fullmatch(summary) if len(summary) > MAX_LINE_LENGTH else None

@@ -13,6 +13,10 @@ from ..harness.api.real_defaults import OPTION
 from ..harness.api.settings import format_setting_value
 
 NOT_MEASURED = "not measured"
+MARGIN_S = 1.5
+"""Times that differ by less than this are not told apart, because the probes are not that precise."""
+SLOWER = 3
+MIN_DELAY_MS = 50
 _NOUNS = {"writes": "write outage", "reads": "read outage", "latencies": "latency"}
 
 
@@ -28,18 +32,20 @@ def format_ms(ms: float) -> str:
     return f"{ms:,.1f} ms" if ms < 100 else f"{ms:,.0f} ms"
 
 
+def is_slower(ms: float, than_ms: float) -> bool:
+    """Return True if a latency is notably longer than another."""
+    return ms >= max(SLOWER * than_ms, than_ms + MIN_DELAY_MS)
+
+
 def format_outage(outage: Outage | None) -> str:
-    """Return the longest outage, as in `3.2 s` or `at least 15.0 s (the longest; 17.1 s in total)`."""
+    """Return the longest outage, as in `3.2 s` or `at least 15.0 s (partial)`."""
     if outage is None:
         return NOT_MEASURED
-    total, longest, partial = (f"{s:.1f} s" for s in (outage.total_s, outage.longest_s, outage.partial_s))
-    notes = ["until the fault ended"] if outage.until_healed else []
-    if longest != total:
-        notes.append(f"the longest; {total} in total")
-    if outage.partial_s >= 0.1:
-        notes.append("partial" if partial == total else f"partial for {partial}")
-    bound = "at least " if outage.is_lower_bound else ""
-    return bound + longest + (f" ({', '.join(notes)})" if notes else "")
+    low, high = outage.bounds
+    is_partial = bool(outage.periods) and all(period.partial for period in outage.periods)
+    notes = ["partial"] * is_partial + ["until the fault ended"] * outage.until_healed
+    bound = "at least " if high is None or high - low >= MARGIN_S else ""
+    return f"{bound}{low:.1f} s" + (f" ({', '.join(notes)})" if notes else "")
 
 
 def format_measure(measure: Measure) -> str:
@@ -52,11 +58,15 @@ def format_measure(measure: Measure) -> str:
 def describe_loss(loss: Loss | None) -> str:
     if loss is None:
         return f"loss {NOT_MEASURED}"
+    if not loss.writes and loss.is_lower_bound:
+        return "no loss seen, but not all writes were read back"
     if not loss.writes:
-        return "no loss seen, but the final reads did not finish" if loss.is_lower_bound else "no write lost"
-    seconds = f"{loss.longest_s:.1f} s of writes" if (loss.longest_s or 0) >= 0.1 else ""
+        return "no acknowledged write lost" if loss.unacknowledged else "no write lost"
+    # Where faults may have lost the same writes, only the upper bounds justify "up to".
+    most, longest_s = loss.largest_at_most or loss.largest, loss.longest_at_most_s or loss.longest_s or 0
+    seconds = f"{longest_s:.1f} s of writes" if longest_s >= 0.1 else ""
     if loss.largest < loss.writes:
-        seconds = f"up to {' or '.join(filter(None, (f'{loss.largest:,}', seconds)))} in one fault"
+        seconds = f"up to {' or '.join(filter(None, (f'{most:,}', seconds)))} in one fault"
     bound = "at least " if loss.is_lower_bound else ""
     total = f"{bound}{format_count(loss.writes, 'write')} lost{' in total' * (loss.largest < loss.writes)}"
     return total + (f" ({seconds})" if seconds else "")
@@ -88,11 +98,11 @@ def list_figures(impact: Impact, *, has_rows: bool, verbose: bool = False) -> li
     """
     lines = []
     loss = impact.loss
-    if loss and (loss.writes or verbose):
+    if loss and (loss.writes or loss.unacknowledged or verbose):
         lines.append(("loss", describe_loss(loss)))
     if loss and loss.unacknowledged:
         writes = format_count(loss.unacknowledged, "write")
-        lines.append(("undone", f"clients read {writes} that had never been acknowledged and later vanished"))
+        lines.append(("undone", f"{writes} that clients had read vanished, but had never been acknowledged"))
     if (verbose or not has_rows) and (impact.faults or impact.longest_outage_s):
         both = (_describe_outage("write", impact.writes), _describe_outage("read", impact.reads))
         lines += [("outages", "; ".join(both))] if impact.longest_outage_s is not None else []
@@ -117,7 +127,7 @@ def list_time_caveats(impact: Impact) -> list[tuple[str, str]]:
         timeouts = ", ".join(f"{name}={ms}" for name, ms in impact.timeouts.items())
         lines.append(("times", f"measured with shortened timeouts: {timeouts}"))
     if impact.is_machine_busy:
-        waited = f"the probes waited for a CPU {100 * (impact.cpu_wait_share or 0):.0f} % of the time"
+        waited = f"programs waited for a CPU {100 * (impact.cpu_wait_share or 0):.0f} % of the time"
         lines.append(("times", f"this machine was too busy to trust them: {waited}"))
     return lines
 
@@ -130,8 +140,12 @@ def describe_worst(impacts: Sequence[Impact]) -> str:
         return ""
     every = [one for each in outages for one in (each.writes, each.reads) if one is not None]
     longest = max(every, key=lambda one: one.longest_s, default=Outage())
-    bound = "at least " if any(one.is_lower_bound for one in every) else ""
-    loss_bound = "at least " if any(each.loss and each.loss.bounds.high is None for each in impacts) else ""
+    bound = "at least " if any(one.bounds.high is None for one in every) else ""
+    loss_bound = (
+        "at least "
+        if any(each.loss and each.loss.bounds.high != each.loss.largest for each in impacts)
+        else ""
+    )
     parts = []
     for name, count, worst in (
         ("largest loss", len(losses), loss_bound + format_count(max(losses, default=0), "write")),
@@ -171,9 +185,21 @@ def list_caveats(result: Mapping[str, Any]) -> list[str]:
 
 
 def _describe_outage(kind: str, outage: Outage | None) -> str:
-    if outage is not None and not outage.total_s:
-        return f"no {kind} outage"
-    return f"{kind} outage {format_outage(outage)}"
+    if outage is None:
+        return f"{kind} outage {NOT_MEASURED}"
+    if not outage.total_s:
+        unobserved = f" seen ({outage.unobserved_s:.1f} s unobserved)" if outage.unobserved_s else ""
+        return f"no {kind} outage{unobserved}"
+    total = f", {outage.total_s:.1f} s in total" if outage.total_s - outage.longest_s >= 0.1 else ""
+    return f"longest {kind} outage {format_outage(outage)}{total}"
+
+
+def _find_worst_tails(impact: Impact) -> dict[str, float]:
+    """Return the highest 99th percentile of each operation during any fault."""
+    tails: dict[str, float] = {}
+    for each in (latency for span in impact.faults for latency in span.latencies):
+        tails[each.operation] = max(each.p99_ms, tails.get(each.operation, 0))
+    return tails
 
 
 def describe_change(before: Impact, after: Impact) -> str:
@@ -181,14 +207,22 @@ def describe_change(before: Impact, after: Impact) -> str:
     figures = []
     if before.faults:
         figures += [
-            ("write outage", format_outage(before.writes), format_outage(after.writes)),
-            ("read outage", format_outage(before.reads), format_outage(after.reads)),
+            ("longest write outage", format_outage(before.writes), format_outage(after.writes)),
+            ("longest read outage", format_outage(before.reads), format_outage(after.reads)),
         ]
     medians = {each.operation: format_ms(each.median_ms) for each in after.latencies}
     figures += [
         (f"median {each.operation}", format_ms(each.median_ms), medians.get(each.operation, NOT_MEASURED))
         for each in before.latencies[:2]
     ]
+    old_tails, new_tails = _find_worst_tails(before), _find_worst_tails(after)
+    if abs((before.longest_outage_s or 0) - (after.longest_outage_s or 0)) < MARGIN_S:
+        # A change of the outages already implies one of the slowest requests.
+        figures += [
+            (f"99th percentile of {name} during faults", format_ms(old), format_ms(new))
+            for name, old in old_tails.items()
+            if (new := new_tails.get(name)) is not None and is_slower(max(old, new), min(old, new))
+        ][:1]
     values = {each.name: format_measure(each) for each in after.measures}
     figures += [
         (each.name, format_measure(each), values.get(each.name, NOT_MEASURED)) for each in before.measures

@@ -19,7 +19,7 @@ from ..harness.run.recording import ENDED_EARLY
 from ..harness.run.stored import repro
 from ..harness.run.stored.crash_state import CrashState
 from . import needs
-from .blame import NOT_ESTABLISHED, explain_invalid_verdict
+from .blame import explain_invalid_verdict
 from .checklist import ChecklistRow, build_checklist_rows, describe_omitted_scenarios
 from .defaults import build_defaults_table
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
@@ -53,12 +53,6 @@ from .witness import group_anomalies_by_name, index_evidence
 
 VERDICTS = ("valid", "invalid", "unknown")
 MAX_METRICS = 300
-BROKEN = "Broken guarantee"
-GUARANTEE_LABELS = {
-    "configuration": "Guarantee that these settings lack",
-    NOT_ESTABLISHED: "Expected, but not stated by the adapter",
-}
-"""The label of the violated guarantee, for each blame that does not mean that it was broken."""
 PHASES = (
     ("main_ns", "faults and load"),
     ("main_end_ns", "healing"),
@@ -157,7 +151,6 @@ class Page(msgspec.Struct, frozen=True):
     """The guarantee that the first violation breaks."""
     safe_command: str = ""
     stall_evidence: list[str] = []
-    broken_label: str = BROKEN
     fix: str = ""
     """The settings that prevented the first violation in a rerun."""
     fault_table: FaultTable = msgspec.field(default_factory=lambda: FaultTable([], []))
@@ -230,7 +223,6 @@ def build_report_template_data(run: Run) -> Page:
         checklist=build_checklist_rows(result),
         promise=str(result.get("promise") or ""),
         broken=violations[0].guarantee if violations else "",
-        broken_label=GUARANTEE_LABELS.get(first.blame, BROKEN) if first else BROKEN,
         fix=describe_tested_fix(first.tested_fix) if first else "",
         fault_table=build_fault_table(shown, impact),
         time_caveats=[f"Times: {text}." for _, text in list_time_caveats(impact)] if impact else [],

@@ -33,10 +33,14 @@ class ServiceLane(msgspec.Struct, frozen=True):
 
 def build_service_lanes(impact: Impact) -> list[ServiceLane]:
     """Return the lanes of the writes, the reads, the output if the workload has one, and the lost writes."""
-    lanes = [_build_lane("writes", impact, impact.writes), _build_lane("reads", impact, impact.reads)]
-    periods = impact.reads.periods if impact.reads else ()
-    if any(each.is_output for each in periods) or any(span.output for span in impact.faults):
-        lanes.append(_build_lane("output", impact, impact.reads))
+    lanes = [_build_lane("writes", impact, impact.writes)]
+    spans = (*impact.faults, *impact.unprovoked)
+    if impact.reads and any(span.output for span in spans):
+        # The run's figure merges the outages of reads and of output, which only its faults keep apart.
+        lanes.append(_build_lane("reads", impact, _merge(impact.reads, [span.reads for span in spans])))
+        lanes.append(_build_lane("output", impact, _merge(impact.reads, [span.output for span in spans])))
+    else:
+        lanes.append(_build_lane("reads", impact, impact.reads))
     if impact.loss is None:
         return [*lanes, ServiceLane("writes lost", NOT_MEASURED, [])]
     lost = [
@@ -47,14 +51,21 @@ def build_service_lanes(impact: Impact) -> list[ServiceLane]:
     return [*lanes, ServiceLane("writes lost", count, lost)]
 
 
+def _merge(whole: Outage, parts: Iterable[Outage | None]) -> Outage | None:
+    """Return the outages of one kind of work in all faults. What `whole` did not observe stays unobserved."""
+    if not (known := [each for each in parts if each is not None]):
+        return None
+    return Outage(
+        longest_s=max(each.longest_s for each in known),
+        periods=tuple(period for each in known for period in each.periods),
+        unobserved=(*whole.unobserved, *(period for each in known for period in each.unobserved)),
+    )
+
+
 def _build_lane(name: str, impact: Impact, outage: Outage | None) -> ServiceLane:
     if outage is None:
         return ServiceLane(name, NOT_MEASURED, [])
-
-    def select(periods: Iterable[Period]) -> list[Period]:
-        return [each for each in periods if each.is_output == (name == "output")]
-
-    stops, gaps = select(outage.periods), select(outage.unobserved)
+    stops, gaps = outage.periods, outage.unobserved
     # Runs before 0.13 say for how long nothing was observed, but not when.
     is_located = bool(outage.unobserved) or not outage.unobserved_s
     stretches = [
@@ -64,17 +75,13 @@ def _build_lane(name: str, impact: Impact, outage: Outage | None) -> ServiceLane
         *(Stretch(each.start_s, each.end_s, "unobserved", "not observed") for each in gaps),
         *_list_stops(name, stops),
     ]
-    longest = min(outage.longest_s, max((each.seconds for each in stops), default=0))
-    is_lower_bound = bool(gaps) or not is_located or any(each.unfinished for each in stops)
-    if not longest:
-        return ServiceLane(name, "no outage seen" if is_lower_bound else "no outage", stretches)
-    return ServiceLane(name, f"{'≥ ' * is_lower_bound}{longest:.1f} s", stretches)
+    if not outage.longest_s:
+        return ServiceLane(name, "no outage seen" if gaps or not is_located else "no outage", stretches)
+    return ServiceLane(name, f"{'≥ ' * (outage.bounds.high is None)}{outage.longest_s:.1f} s", stretches)
 
 
 def _list_stops(name: str, periods: Iterable[Period]) -> Iterator[Stretch]:
     for each in sorted(periods, key=lambda period: not period.partial):
-        text = (
-            f"{'some ' * each.partial}{name} stopped for {'at least ' * each.unfinished}{each.seconds:.1f} s"
-        )
-        ending = ", until the fault ended" * each.until_healed
+        text = f"{'some ' * each.partial}{name} stopped"
+        ending = " until the end" if each.unfinished else " until the fault ended" * each.until_healed
         yield Stretch(each.start_s, each.end_s, "partial" if each.partial else "stopped", text + ending)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ..harness.api.formatting import format_count, format_seconds
 from ..harness.api.impact import Impact
-from ..harness.api.registry import is_simulated, list_names
+from ..harness.api.registry import get_system_display_name, is_simulated, list_names
 from ..harness.api.settings import format_setting_value as as_written
 from ..harness.run.checking.advice import collect_advice, read_advice, read_remarks
 from .advice import LABEL_WIDTH, format_advice, format_entries, replace_control_characters
@@ -25,6 +25,7 @@ from .findings import (
     MAX_LINE_LENGTH,
     collect_definitions,
     describe_held,
+    is_unacknowledged,
     list_deciding_checkers,
     split_summary,
 )
@@ -191,6 +192,8 @@ def _format_invalid(result: Mapping[str, Any], spec: Mapping[str, Any]) -> list[
     if not worst:
         return ["invalid: a guarantee was violated", *failure]
     meaning = collect_definitions(result).get(str(worst[0].get("name")), "").partition("; ")[0]
+    if all(is_unacknowledged(each) for each in worst if each.get("name") == worst[0].get("name")):
+        meaning = "a write that a client had read is gone, but no acknowledged write is"
     lines = [
         replace_control_characters(f"invalid: {counts[0]}" + (f": {meaning}" if meaning else "")),
         *failure,
@@ -272,10 +275,12 @@ def _describe_scope(result: Mapping[str, Any], spec: Mapping[str, Any]) -> str:
     faults = (result.get("faults") or {}).get("bitten", 0)
     if faults or spec.get("system"):
         parts.append(format_count(faults, "fault") if faults else "no faults")
-    if versions := result.get("versions"):
-        parts.append(f"{Path(str(spec.get('system', ''))).stem} {', '.join(map(str, versions))}".strip())
-    if spec.get("system") and (backend := str(spec.get("backend") or "")):
-        parts.append("simulated" if is_simulated(backend) else f"on {backend}")
+    name = get_system_display_name(str(spec.get("system") or ""))
+    server = " ".join(filter(None, (name, " and ".join(map(str, result.get("versions") or ())))))
+    if name and (backend := str(spec.get("backend") or "")):
+        place = "this machine" if backend == "local" else backend
+        server = f"simulated {server}" if is_simulated(backend) else f"{server} on {place}"
+    parts += [server] if server else []
     return ", ".join(parts)
 
 

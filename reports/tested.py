@@ -20,6 +20,7 @@ from ..harness.run.checking.verdict import UNRECOVERED
 from .failovers import describe_failovers
 
 MAX_MISSED_CONDITIONS = 3
+ELSEWHERE = "writes-elsewhere"
 
 
 def describe_faults_reads_and_load(
@@ -47,7 +48,8 @@ def describe_faults_reads_and_load(
         ),
         ("failover", describe_failovers(tested.failovers or Failovers())),
         ("away", _describe_absences(tested.absences or ())),
-        *_describe_waits(tested.waits or ()),
+        # The line of the failovers already says if no other node took writes.
+        *_describe_waits([each for each in tested.waits or () if verbose or each.condition != ELSEWHERE]),
         ("replicas", _describe_final_reads(tested)),
     ]
     if load is not None and is_unthrottled(load.requested):

@@ -24,12 +24,12 @@ from .anomaly_tables import (
     replica_table,
     transaction_table,
 )
-from .blame import describe_blame, name_blamed
+from .blame import NOT_ESTABLISHED, describe_blame, name_blamed
 from .consequences import Consequence, map_to_causes
 from .consequences import severity_sort_key as urgency
 from .cycles import CyclePicture, build_cycle_diagram
 from .faults import FaultBand
-from .findings import split_summary
+from .findings import is_unacknowledged, split_summary
 from .offsets import Strip, build_offset_table, is_range_read
 from .operations import (
     format_event_fields,
@@ -39,6 +39,7 @@ from .operations import (
 )
 from .space_time import NARROW, Diagram, build_space_time_diagram
 
+VISIBLE_WRITES = "a write that a client has read stays readable, even if it was never acknowledged"
 SHOWN_IN_FULL = 12
 """The number of anomalies per name that are shown in full. The rest show only their summary."""
 MAX_OPS = 40
@@ -130,6 +131,7 @@ class Witness(msgspec.Struct, frozen=True):
     """True if the blame names a setting and its safe value."""
     tested_fix: dict[str, Any] = {}
     """The settings with which a rerun did not show the anomaly."""
+    is_unacknowledged: bool = False
 
     @property
     def headline(self) -> str:
@@ -151,7 +153,15 @@ class Group(msgspec.Struct, frozen=True):
 
     @property
     def guarantee(self) -> str:
-        return get_anomaly_definition(self.name).guarantee
+        """The guarantee that the anomaly violates. That of acknowledged writes does not fit others."""
+        is_misfit = self.witnesses and all(each.is_unacknowledged for each in self.witnesses)
+        return VISIBLE_WRITES if is_misfit else get_anomaly_definition(self.name).guarantee
+
+    @property
+    def guarantee_label(self) -> str:
+        """The heading of the guarantee, which is not called broken if it was never given."""
+        labels = {"configuration": "Guarantee that these settings lack", NOT_ESTABLISHED: "Failed check"}
+        return labels.get(self.witnesses[0].blame, "Broken guarantee")
 
 
 class Evidence(msgspec.Struct, frozen=True):
@@ -247,6 +257,7 @@ def build_template_data_for_anomaly(number: int, anomaly: Mapping[str, Any], sho
     rerun = anomaly.get("weighed") or {}
     return Witness(
         tested_fix=dict(rerun["safe"]) if rerun.get("silent") else {},
+        is_unacknowledged=is_unacknowledged(anomaly),
         number=number,
         name=str(anomaly.get("name", "?")),
         summary=str(anomaly.get("summary", "")),

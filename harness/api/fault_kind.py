@@ -169,7 +169,7 @@ class FaultKind:
     ends: str = ""
     """Template that describes the end of the fault, such as `{who} {is} started again`."""
     label: str = ""
-    """Template that names the fault in a list, before its duration, such as `{who} killed and down`."""
+    """Template that names the fault in a list, before its duration, such as `{who} down (killed)`."""
     strikes_once: bool = False
     """True if the fault is a single event, so that its label has no duration."""
 

@@ -73,7 +73,8 @@ class Outage(msgspec.Struct, frozen=True):
     @property
     def until_healed(self) -> bool:
         """True if the longest outage lasted until chaos ended a fault."""
-        return any(period.until_healed and period.seconds >= self.longest_s for period in self.periods)
+        shortest = self.longest_s - 0.002  # Each time was rounded to a millisecond.
+        return any(period.until_healed and period.seconds >= shortest for period in self.periods)
 
     @property
     def partial_s(self) -> float:

@@ -173,8 +173,10 @@ def label_fault(outage: Outage) -> str:
     targets, params = _resolve_targets(outage)
     if len(targets) == 1 and (role := _ROLE.fullmatch(outage.selector)):
         targets = (f"{role[1]} {targets[0]}",)
+    elif len(targets) > 2 and all(name.startswith(CLIENT_HOST_PREFIX) for name in targets):
+        params["who"] = f"{len(targets)} clients"
     if outage.replaces_clients:
-        return f"{join_names_as_english_list(targets)} killed and replaced"
+        return _fill_fault_description_template("{who} killed and replaced", targets, params)
     text = _fill_fault_description_template(kind.get_label_template(params), targets, params)
     ms = 0 if outage.end is None else (outage.end - outage.earliest_start) / 1e6
     if kind.changes_cluster or kind.strikes_once or ms < 1:
@@ -231,5 +233,5 @@ def _fill_fault_description_template(
     one = {"is": "is", "was": "was", "has": "has", "s": "s", "plural": ""}
     several = {"is": "are", "was": "were", "has": "have", "s": "", "plural": "s"}
     return words.format_map(
-        {**(params or {}), **(several if len(who) > 1 else one), "who": join_names_as_english_list(who)}
+        {"who": join_names_as_english_list(who), **(params or {}), **(several if len(who) > 1 else one)}
     )

@@ -104,10 +104,10 @@ stripPanel("faults", () => faultRows * FAULT_ROW + 4, (ctx, width, tall) => {
     ctx.setLineDash([]);
     if (proven) { ctx.fillStyle = colour.fault; ctx.fillRect(at[0], y, 3, FAULT_ROW - 4); }
     // The label stays inside its band. If it does not fit, the fault's number refers to the table.
-    const lines = wrapped(ctx, band.label, at[1] - 10), number = `#${band.fault}`;
+    const lines = wrapped(ctx, band.label, at[1] - 10), number = String(band.fault);
     ctx.fillStyle = colour.text;
     lines.forEach((line, i) => ctx.fillText(line, at[0] + 7, y + 10 + i * LINE));
-    if (!lines.length && ctx.measureText(number).width <= at[1] - 5) ctx.fillText(number, at[0] + 4, y + 10);
+    if (!lines.length && ctx.measureText(number).width <= at[1] - 7) ctx.fillText(number, at[0] + 6, y + 10);
   }
   ctx.restore();
 }, (x, y) => {
@@ -137,16 +137,15 @@ stripPanel("service", () => Math.max(1, raw.service.length) * SERVICE_ROW + 6, (
       ctx.fillStyle = isSolid ? colour.invalid : stretch.state === "served" ? colour.served : colour.panel;
       ctx.fillRect(at[0], y, Math.max(2, at[1]), high);
       if (stretch.state === "partial") hatched(ctx, at[0], y, at[1], high, colour.invalid, 2.5);
-      const label = stretch.state === "lost" ? stretch.text : `${(stretch.end_s - stretch.start_s).toFixed(1)} s`;
       ctx.fillStyle = colour.panel;
-      if (isSolid && ctx.measureText(label).width <= at[1] - 8) ctx.fillText(label, at[0] + 4, y + high / 2);
+      if (stretch.state === "lost" && ctx.measureText(stretch.text).width <= at[1] - 8) ctx.fillText(stretch.text, at[0] + 4, y + high / 2);
     }
     ctx.restore();
   });
 }, (x, y) => {
   const lane = raw.service[Math.floor((y - 4) / SERVICE_ROW)], time = timeOf(x), near = (axis.max - axis.min) / plotWidth() * 2;
   const stretch = lane?.stretches.findLast((s) => s.start_s - near <= time && time <= s.end_s + near);
-  return stretch ? { text: stretch.text } : null;
+  return stretch ? { text: `${stretch.text}\n${clock(stretch.start_s)} to ${clock(stretch.end_s)}` } : null;
 });
 
 // Clients: the operations of each slot as bars.

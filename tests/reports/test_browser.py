@@ -123,9 +123,11 @@ def test_verdict_timeline_and_witness_are_there_and_fit(
     assert "Invalid" in page.find_element(By.ID, "verdict").text
     for canvas in ("#faults", "#throughput canvas", "#latency canvas", "#clients", "#cluster", "#axis"):
         assert painted(page, canvas) > 5, f"{canvas} is empty"
-    for selector in ("#broken + .explanation", "#anomaly-0 .story"):
+    for selector in ("#anomaly-0 .sentence", "#anomaly-0 .story"):
         assert "900:42" in page.find_element(By.CSS_SELECTOR, selector).text
     assert page.find_elements(By.CSS_SELECTOR, "#anomaly-0 svg circle")
+    for selector in ("#broken", "#blame", "#anomaly-0 .diagram"):
+        assert page.find_element(By.CSS_SELECTOR, selector).rect["y"] < 0.7 * SIZES[size][1]
     assert page.find_elements(By.CSS_SELECTOR, "#list .row")
     wide = page.execute_script("return document.documentElement.scrollWidth - innerWidth")
     assert wide <= 0, f"{wide} pixels too wide"

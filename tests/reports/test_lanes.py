@@ -40,7 +40,7 @@ def test_a_band_lasts_from_its_injection_to_its_undoing_and_knows_its_events() -
     )
     assert (band.start, band.end, band.targets, band.verified) == (100, 500, ["b1"], True)
     assert band.events == [3, 4, 9, 10]
-    assert band.label == "kill leader(orders/0) → b1"
+    assert band.label == "leader b1 down (killed)"
 
 
 def test_bands_that_overlap_get_rows_of_their_own() -> None:

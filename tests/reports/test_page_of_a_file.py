@@ -31,7 +31,7 @@ def test_panels_without_anything_to_show_are_left_out(tmp_path: Path, timed: boo
     done = CliRunner().invoke(chaos, ["check", str(file), "--model", "register", "--report", str(page)])
     assert done.exit_code == 1, done.output
     text = page.read_text()
-    assert "in 2 operations." in text and "under 0 faults" not in text
+    assert "in 2 operations." in text and "injected faults" not in text
     assert (NO_TIMES in text) != timed
     assert text.count('class="panel none"') == (2 if timed else 4)
     assert ("2.000 s" if timed else "0.002 s") in text

@@ -26,13 +26,13 @@ def test_valid_is_one_line_of_what_held_and_how_hard_it_was_tried() -> None:
     result = RESULT | {"held": {"log": "no record was lost"}}
     assert (
         format_run_summary(result, {"system": "broker", "backend": "sim"}, None)
-        == "valid: no record was lost (2,442 operations, 4 faults, simulated)"
+        == "valid: no record was lost (2,442 operations, 4 faults, simulated broker)"
     )
 
 
 def test_verbose_adds_the_outcomes_the_checkers_and_the_situations() -> None:
     assert format_run_summary(RESULT, {"system": "broker"}, None, verbose=True).splitlines() == [
-        "valid: no violation found by log (2,442 operations, 4 faults)",
+        "valid: no violation found by log (2,442 operations, 4 faults, broker)",
         "  operations 2,406 successful, 19 failed, 17 with an unknown outcome",
         "  checkers   log",
         "  situations 1 of 2 reached: leader-change",
@@ -62,7 +62,7 @@ def test_invalid_lists_the_worst_first_with_a_repro() -> None:
     assert lines[1:] == [
         "  42 is gone",
         "  also found duplicate ×2",
-        "  tested     2,442 operations, 4 faults",
+        "  tested     2,442 operations, 4 faults, a",
         "  reproduce  chaos test --workload produce --nemesis kill --seed 17 --set acks=1",
         "  report     chaos-runs/latest/report.html",
     ]

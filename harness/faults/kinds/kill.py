@@ -21,7 +21,7 @@ class Kill(FaultKind):
     leaves: TargetState = "stopped"
     state = "down"
     begins = "{who} {is} killed"
-    label = "{who} killed and down"
+    label = "{who} down (killed)"
     befell = "{who} {was} killed"
     ends = "{who} {is} started again"
 
@@ -70,7 +70,7 @@ class Stop(Kill):
     )
     aimed_at = "nodes"
     begins = "{who} {is} asked to shut down"
-    label = "{who} shut down"
+    label = "{who} down (clean shutdown)"
     befell = "{who} {was} stopped"
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:
@@ -94,7 +94,7 @@ class Power(Kill):
     forgets = True
     state = "without power"
     begins = "{who} lose{s} power"
-    label = "{who} without power"
+    label = "{who} down (power loss)"
     befell = "{who} lost power"
 
     async def begin(self, fault: ActiveFault) -> Evidence:
@@ -127,7 +127,7 @@ class Wipe(Kill):
     aimed_at = "nodes"
     forgets = True
     begins = "{who} lose{s} all data on disk"
-    label = "{who} wiped and down"
+    label = "{who} down (disk wiped)"
     befell = "{who} lost all data on disk"
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:

@@ -85,6 +85,10 @@ class Slow(_LinkDegradation):
     begins = "the network of {who} becomes slow ({latency_ms:.10g} ms)"
     ends = "the network of {who} is fast again"
 
+    def get_label_template(self, params: Mapping[str, Any]) -> str:
+        template = self.get_start_template(params)
+        return "{who} slowed by the network ({latency_ms:.10g} ms)" if template == self.begins else template
+
     def get_start_template(self, params: Mapping[str, Any]) -> str:
         kinds, to, direction = params["kinds"], str(params["to"]), params["direction"]
         if not kinds and not to and direction == "both":

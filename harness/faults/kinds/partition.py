@@ -19,7 +19,7 @@ HOW = {"drop": "", "reject": ", connections are refused", "hold": ", messages ar
 ONE_WAY = {"both": "", "in": " (incoming traffic only)", "out": " (outgoing traffic only)"}
 PACKETS = {"drop": "packets dropped", "reject": "connections reset", "hold": "packets held"}
 LABELS = {
-    "isolate": "{who} cut off from the cluster",
+    "isolate": "{who} cut off",
     "peers": "{who} cut off from peers",
     "clients": "{who} cut off from the clients",
     "halves": "{who} split from the other nodes",
@@ -102,9 +102,11 @@ class Partition(FaultKind):
         if params["to"]:
             cut = f"{{who}} cut off from {describe_node_selector(str(params['to']))}"
         elif params["clients"] and params["shape"] != "clients":
-            cut += " and the clients" if "from" in cut else ", without clients"
+            cut += ", also from the clients,"
         has_direction = params["to"] or params["shape"] in LABELS
         way = {"in": "incoming ", "out": "outgoing "}.get(params["direction"], "") if has_direction else ""
+        if way and params["how"] == "drop":
+            return f"{cut} ({way}only)"
         return f"{cut} ({way}{PACKETS.get(params['how'], params['how'])})"
 
     def select_links(self, fault: ActiveFault) -> tuple[Link, ...]:

@@ -246,8 +246,9 @@ def test_the_table_gives_the_largest_loss_of_one_fault(sweep, loss, text):
 def test_the_page_begins_with_the_worst_run(sweep, tmp_path):
     cells = sweep(**{"<a>": [run(1), run(8, 30)]})
     [strip] = draw_strips(cells).strips
-    bars = {lane.label: (bar.left, bar.width) for lane in strip.lanes for bar in lane.bars}
-    assert (strip.seed, bars) == (1, {"write outage": (25, 75), "writes lost": (25, 10)})
+    drawn = ((lane, bar) for lane in strip.lanes for bar in lane.bars if bar.state != "served")
+    bars = {lane.label: (bar.left, bar.width) for lane, bar in drawn}
+    assert (strip.seed, bars) == (1, {"writes": (25, 75), "writes lost": (25, 10)})
     stored = map(msgspec.to_builtins, (build_matrix("<a>"), cells))
     page = render_sweep_results_as_html(*stored, tmp_path, summarize_study(cells))
     assert page.index('id="picture"') < page.index("In short") < page.index("<table")

@@ -54,5 +54,5 @@ def test_rerun_shows_the_cost_of_the_safe_value(tmp_path):
     impact, output = run(tmp_path, "--workload produce --set acks=1", "partition b1")
     assert f"lost-write ×{impact['loss']['writes']}:" in output
     assert impact["loss"]["longest_s"] == pytest.approx(AWAY, abs=1)
-    assert "with acks=all, in this seed: write outage 0.0 s → 3." in output
+    assert "with acks=all, in this seed: longest write outage 0.0 s → 3." in output
     assert "broker.session.timeout.ms=3000" in (tmp_path / "runs/latest/report.html").read_text()

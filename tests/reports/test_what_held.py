@@ -1,0 +1,107 @@
+"""A valid run claims only what its checker has shown, and a fault's label says what happened."""
+
+import msgspec
+import pytest
+
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.fault_kind import fault_kinds
+from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.results import Anomaly, Result, Verdict
+from chaos_harness.harness.histories.fault_intervals import Outage, label_fault
+from chaos_harness.harness.run.checking.verdict import compute_verdict
+from chaos_harness.reports.blame import summarize_blame
+from chaos_harness.reports.findings import describe_held
+from chaos_harness.reports.terminal import format_run_summary
+from tests.harness.run.history_story import Story
+
+
+def claim(checker, *allowed, **config):
+    anomalies = tuple(Anomaly(name=name, summary="", ops=(), allowed=True) for name in allowed)
+    result = Result(checker=checker, verdict=Verdict.VALID, anomalies=anomalies, measures={"reads": 1})
+    context = CheckContext(config={name.replace("_", "."): value for name, value in config.items()})
+    return registry.load("checkers", checker).describe_held(result, context)
+
+
+def check(story, **options):
+    result = compute_verdict(History(story.ops), CheckContext(workload="set"), ["set"], scheduled=None, **options)
+    return msgspec.to_builtins(result)
+
+
+@pytest.mark.parametrize("workload", sorted(set(registry.list_names("workloads")) - {"compose"}))
+def test_every_workload_says_what_held(workload):
+    first = registry.load("workloads", workload).checkers[0]
+    if type(registry.load("checkers", first)).__module__.startswith("chaos_harness."):
+        assert claim(first)
+
+
+def test_a_claim_depends_on_what_the_settings_allow():
+    assert claim("group", "consume-duplicate").endswith("at least once")
+    assert claim("group", group_once=True).endswith("exactly once")
+    assert claim("total-queue", "lost-write", queue_delivery="at-most-once").endswith("at most once")
+    assert claim("total-queue", "over-delivered", queue_delivery="at-least-once") == ""
+    assert claim("program", app_promise="at-least-once") == "no output of the application was lost"
+    assert claim("bank", "wrong-total") == ""
+
+
+def test_only_a_conclusive_check_without_an_accepted_anomaly_makes_a_claim():
+    everything = list(range(20))
+    assert describe_held(check(Story().adds(20).read(everything))) == "no acknowledged write was lost"
+    assert "held" not in check(Story().adds(20).read(everything[1:]))
+    assert "held" not in check(Story().adds(20), strict=False)
+    accepted = check(Story().adds(20).read(everything[1:]), accepted=["lost-write:*"], signs=True)
+    assert accepted["verdict"] == "valid"
+    assert describe_held(accepted) == "no violation found by set, apart from the allowed anomalies"
+
+
+@pytest.mark.parametrize("gap", [{"unread_because": ["crash:x"]}, {"unchecked": "'ttl'"}, {"held": {}}])
+def test_an_incomplete_check_or_a_plugin_without_words_names_the_checker(gap):
+    result = {"results": [{"checker": "mine"}], "held": {"mine": "all was well"}}
+    assert describe_held(result) == "all was well"
+    assert describe_held(result | gap) == "no violation found by mine"
+
+
+def test_a_loss_of_unacknowledged_writes_is_not_called_a_loss_of_acknowledged_ones():
+    def headline(unacknowledged):
+        found = {"name": "lost-write", "affected": 2, "unacknowledged": unacknowledged}
+        result = {"verdict": "invalid", "results": [{"checker": "set", "anomalies": [found]}]}
+        return format_run_summary(result, {}, None).splitlines()[0]
+
+    assert headline(2).endswith("but no acknowledged write is")
+    assert not headline(1).endswith("but no acknowledged write is")
+
+
+def test_a_server_is_not_blamed_for_a_guarantee_that_its_adapter_does_not_state():
+    found = {"name": "lost-write", "blame": "server", "data": {"unstated": True}}
+    assert summarize_blame(found).startswith("not established: ")
+
+
+@pytest.mark.parametrize(
+    ("kind", "targets", "selector", "params", "label"),
+    [
+        ("partition", "b1", "leader(a/0)", {}, "leader b1 cut off for 5.0 s (packets dropped)"),
+        ("partition", "b1", "b1", {"how": "reject"}, "b1 cut off for 5.0 s (connections reset)"),
+        (
+            "partition",
+            "b1",
+            "b1",
+            {"shape": "peers", "direction": "in"},
+            "b1 cut off from peers for 5.0 s (incoming only)",
+        ),
+        ("kill", "b1 b2", "leader(a/0)+b2", {}, "b1 and b2 down for 5.0 s (killed)"),
+        ("pause", "client-0 client-1 client-2", "clients", {}, "3 clients paused for 5.0 s"),
+        ("bit-flip", "b1", "b1", {}, "b1 restarts with a flipped bit in a file"),
+        ("of-a-plugin", "b1", "b1", {}, "of-a-plugin hits b1 for 5.0 s"),
+    ],
+)
+def test_label_of_a_fault(kind, targets, selector, params, label):
+    fault = Outage(
+        0, kind, tuple(targets.split()), 0, 5 * 10**9, params=(*params.items(),), selector=selector
+    )
+    assert label_fault(fault) == label
+
+
+@pytest.mark.parametrize("kind", fault_kinds())
+def test_every_kind_has_a_label(kind):
+    params = (("kinds", ("vote",)),) if kind == "hold-message" else ()
+    assert "{" not in label_fault(Outage(0, kind, ("b1",), 0, 10**9, params=params))
