@@ -33,5 +33,5 @@ def test_panels_without_anything_to_show_are_left_out(tmp_path: Path, timed: boo
     text = page.read_text()
     assert "in 2 operations." in text and "injected faults" not in text
     assert (NO_TIMES in text) != timed
-    assert text.count('class="panel none"') == (2 if timed else 4)
+    assert text.count('class="panel none"') == (3 if timed else 5)
     assert ("2.000 s" if timed else "0.002 s") in text

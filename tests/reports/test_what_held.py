@@ -23,8 +23,14 @@ def claim(checker, *allowed, **config):
     return registry.load("checkers", checker).describe_held(result, context)
 
 
+def read_back(values):
+    return Story().adds(20).say(1, "invoke", "final-read").say(1, "ok", "final-read", values)
+
+
 def check(story, **options):
-    result = compute_verdict(History(story.ops), CheckContext(workload="set"), ["set"], scheduled=None, **options)
+    result = compute_verdict(
+        History(story.ops), CheckContext(workload="set"), ["set"], scheduled=None, **options
+    )
     return msgspec.to_builtins(result)
 
 
@@ -46,10 +52,10 @@ def test_a_claim_depends_on_what_the_settings_allow():
 
 def test_only_a_conclusive_check_without_an_accepted_anomaly_makes_a_claim():
     everything = list(range(20))
-    assert describe_held(check(Story().adds(20).read(everything))) == "no acknowledged write was lost"
-    assert "held" not in check(Story().adds(20).read(everything[1:]))
+    assert describe_held(check(read_back(everything))) == "no acknowledged write was lost"
+    assert "held" not in check(read_back(everything[1:]))
     assert "held" not in check(Story().adds(20), strict=False)
-    accepted = check(Story().adds(20).read(everything[1:]), accepted=["lost-write:*"], signs=True)
+    accepted = check(read_back(everything[1:]), accepted=["lost-write:*"], signs=True)
     assert accepted["verdict"] == "valid"
     assert describe_held(accepted) == "no violation found by set, apart from the allowed anomalies"
 

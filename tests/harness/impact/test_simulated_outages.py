@@ -55,4 +55,5 @@ def test_rerun_shows_the_cost_of_the_safe_value(tmp_path):
     assert f"lost-write ×{impact['loss']['writes']}:" in output
     assert impact["loss"]["longest_s"] == pytest.approx(AWAY, abs=1)
     assert "with acks=all, in this seed: longest write outage 0.0 s → 3." in output
-    assert "broker.session.timeout.ms=3000" in (tmp_path / "runs/latest/report.html").read_text()
+    page = (tmp_path / "runs/latest/report.html").read_text()
+    assert "broker.session.timeout.ms</dt><dd>3000 instead of 9000" in page
