@@ -6,6 +6,7 @@ from typing import Literal
 
 import msgspec
 
+from ...api.failures import CONTRACT_CHECK
 from ...api.settings import Value
 from ..runs import Finding
 
@@ -52,6 +53,11 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def signatures(self) -> frozenset[str]:
         return frozenset((*self.findings, *self.accepted, *self.masked))
+
+    @property
+    def failed_checks(self) -> frozenset[str]:
+        """The signatures of the contract checks that have failed. No option of the workload affects them."""
+        return frozenset(name for name, x in self.findings.items() if x.summary.startswith(CONTRACT_CHECK))
 
     @property
     def place(self) -> tuple[str, str]:

@@ -8,7 +8,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.failures import IMPOSSIBLE_REPLY
 from ...api.log_settings import FINAL_CONTRACT
 from ...api.settings import Value
 from ...api.spec import Spec
@@ -35,12 +34,7 @@ class SuiteSurvey(Survey):
         super().__init__(spec, obstacles, budget, root, journal)
         self._running: list[Request] = []
         self._weaker = {name: _list_weaker_guarantees(row[CALM]) for name, row in self._specs.items()}
-        self._checks_contract = {
-            name
-            for name, row in self._specs.items()
-            if resolve_plan(row[CALM]).spec.config.get(FINAL_CONTRACT.name)
-            and FINAL_CONTRACT.name not in spec.settings
-        }
+        self._may_skip_checks = FINAL_CONTRACT.name not in spec.settings
 
     def draft(self) -> Draft:
         """Return the suite that follows from the runs so far."""
@@ -64,11 +58,18 @@ class SuiteSurvey(Survey):
             settings = {**settings, FINAL_CONTRACT.name: False}
         return replace(spec, settings={**spec.settings, **settings})
 
-    def _widen_trigger(self, workload: str) -> Options:
-        """Return the options that provoke a failure, and their like, which may do so more rarely."""
+    def _widen_trigger(self, workload: str) -> Settings:
+        """Turn off the options that provoke a failure, and their like, which may do so more rarely.
+
+        Those are the workload's other own options, and those of each workload that builds on it.
+        """
         options = self._triggers[workload].options
-        own = select_own(workload, self._options[workload])
-        return options | own if options & own else options
+        settings = self._get_settings(workload, options)
+        required = registry.load("workloads", workload).requires
+        for name, others in self._options.items() if select_own(workload, options) else ():
+            if name == workload or required < registry.load("workloads", name).requires:
+                settings |= self._get_settings(name, select_own(name, others))
+        return settings
 
     def _list_choices(self, workload: str, avoided: Options) -> list[Settings]:
         first = self._get_settings(workload, avoided)
@@ -79,38 +80,22 @@ class SuiteSurvey(Survey):
 
     def _list_turned_off(self, draft: Draft) -> Iterator[Omission]:
         for workload in self._triggers:
-            options = self._widen_trigger(workload)
-            if any(options & each.keys() for each in draft.settings.values()):
-                settings = self._get_settings(workload, options)
+            used = {name for each in draft.settings.values() for name in each}
+            if settings := {name: x for name, x in self._widen_trigger(workload).items() if name in used}:
                 yield Omission(self.cells[workload, CALM], workload, settings=settings)
         if cell := self._find_broken_contract():
             yield Omission(cell, cell.workload, settings={FINAL_CONTRACT.name: False})
 
-    def _list_failed_checks(self, run: Cell) -> set[str]:
-        """Return the signatures of the contract checks that have failed in a run of the table."""
-        if run.fault != CALM or run.workload not in self._checks_contract:
-            return set()
-        replies = {x for x in (*run.findings, *run.masked) if x.startswith(f"{IMPOSSIBLE_REPLY}:")}
-        return replies - {*run.accepted, *self._cured}
-
     def _find_broken_contract(self) -> Cell | None:
-        """Return the first run with a failed contract check, if possible one that no anomaly has masked."""
-        failed = (each for each in self.records if self._list_failed_checks(each))
-        return min(failed, key=lambda x: self._list_failed_checks(x).isdisjoint(x.findings), default=None)
+        return next((each for each in self.records if each.failed_checks and self._may_skip_checks), None)
 
     def _list_runs(self) -> list[Cell]:
-        """Return the finished runs, as if they had made no contract checks.
-
-        A wrong reply that is seen again without those checks was none of them.
-        """
-        first = next((at for at, each in enumerate(self.records) if self._list_failed_checks(each)), 0)
-        later = self.records[first + 1 :]
-        others = {signature for x in later if x.is_extra or x.has_faults for signature in x.findings}
+        """Return the finished runs, as if they had made no contract checks."""
+        if not self._find_broken_contract():
+            return self.records
         return [
-            replace(each, status="passed")
-            if each.findings and each.findings.keys() <= self._list_failed_checks(each) - others
-            else each
-            for each in self.records
+            replace(x, status="passed") if x.findings and x.findings.keys() == x.failed_checks else x
+            for x in self.records
         ]
 
     def _take_job(self) -> Job | None:

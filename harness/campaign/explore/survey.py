@@ -177,7 +177,8 @@ class Survey:
             if each.workload == cell.workload
         ]
         trials = dict(runs)
-        step = choose_next_trial(cell.workload, list(options), cell.signatures, trials)
+        failure = cell.signatures if cell.signatures - cell.failed_checks else frozenset()
+        step = choose_next_trial(cell.workload, list(options), failure, trials)
         if step.options and step.trial is None and sum(off >= step.options for off, _ in runs) == 1:
             step = step._replace(trial=step.options)  # One run can pass by chance.
         self._triggers[cell.workload] = step

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection
 
 from ...api.capabilities import SCRATCH_PREFIX, ContractChecks, TopicPartition
-from ...api.failures import IMPOSSIBLE_REPLY, Failure
+from ...api.failures import CONTRACT_CHECK, IMPOSSIBLE_REPLY, Failure
 from ...api.node import NodeEvent
 from ...api.workload import Test
 from ..recording import EXITED, Recording
@@ -44,7 +44,7 @@ class LogContract:
                     kind=IMPOSSIBLE_REPLY,
                     node="",
                     time=cluster.now_ns(),
-                    summary=f"the contract check `{finding.check}` failed while no fault was active",
+                    summary=f"{CONTRACT_CHECK} `{finding.check}` failed while no fault was active",
                     error=finding.detail,
                     cause=finding.check,
                     ops=(),

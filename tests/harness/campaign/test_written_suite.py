@@ -25,6 +25,7 @@ from chaos_harness.reports.survey import build_table, describe_suite
 
 FAULTS = ("none", "kill", "partition", "lost-responses", "pause", "stop", "power")
 CHOICES = ({}, {"option": 0}, {"option": 0, "guarantee": "weak"})
+SUMMARIES = {"impossible-reply": "the contract check `time-search` failed"}
 ROWS = dict.fromkeys(("register", "set", "lock"), Row(FAULTS, CHOICES))
 
 
@@ -118,11 +119,15 @@ def search(tmp_path, adapter, find, *, runs=200, **fields):
     file.write_text(f'start = "true {{port}}"\n{adapter}')
     spec = Spec(system=str(file), workload="produce", backend="local", nodes=1, **fields)
     survey = SuiteSurvey(spec, {}, Budget(1000), tmp_path, None)
+    workloads = {workload for workload, _ in survey.cells}
+    defaults = {name: resolve_plan(replace(spec, workload=name)).spec.config for name in workloads}
     while len(survey.records) < runs and (task := survey.propose(may_run=True)):
         cell = task.job.cell
-        names = find(cell.workload, cell.fault, resolve_plan(task.job.spec).spec.config)
+        names = find(cell.workload, cell.fault, {**defaults[cell.workload], **task.job.spec.settings})
         findings = {
-            f"{name}:{cell.workload}": group_anomalies_by_name([Anomaly(name=name, summary="", ops=())])[0]
+            f"{name}:{cell.workload}": group_anomalies_by_name(
+                [Anomaly(name=name, summary=SUMMARIES.get(name, ""), ops=())]
+            )[0]
             for name in names
         }
         folder = str(tmp_path / f"run-{len(survey.records)}") if names else ""
@@ -153,13 +158,14 @@ def test_suite_and_summary_of_a_broker_with_several_bugs(tmp_path, capsys):
         assert bool(plan.schedule.faults) == ("under" in test.name)
         assert not find(test.workload, test.nemesis, plan.spec.config)
         assert plan.spec.config["record.fields"]
+        assert not plan.spec.config.get("eos.abort.probability")
     assert describe_suite(exploration.suite) == f"{len(tests)} tests, which passed with two seeds"
     assert (tmp_path / "suite.toml").read_text().count("\n#   chaos test [x]\n") == 4
 
     assert report_exploration(exploration, spec, False, tmp_path) == 1
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].split()[:3] == ["workload", "none", "kill"]
-    headings = [line.removesuffix(": ") for line in lines if line.endswith(": ")]
+    headings = [line.partition(":")[0] for line in lines if line.endswith((": ", "` failed"))]
     assert sorted(headings) == ["aborted-read", "consumer-stuck", "impossible-reply", "lost-write"]
     assert "  fault  kill: the same run of produce passed without it" in lines
     page = next(tmp_path.glob("search-*.html")).read_text()
@@ -174,7 +180,7 @@ def test_workload_that_fails_again_without_its_own_options_is_omitted(tmp_path):
 
     exploration, _, tests = search(tmp_path, 'protocol = "kafka"', find, runs=18)
     assert {each.workload for each in tests} == {"produce", "txn", "eos"}
-    assert [text.partition(",")[0] for text, _ in exploration.suite.omissions] == ["omits the workload group"]
+    assert exploration.suite.omissions[-1][0].startswith("omits the workload group,")
 
 
 @pytest.mark.long
