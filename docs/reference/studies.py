@@ -8,10 +8,14 @@ from pathlib import Path
 
 import msgspec
 
+from chaos_harness.harness.api.real_defaults import compare_defaults
+from chaos_harness.harness.api.settings import format_setting_value
+from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.sweep.cells import Cell
 from chaos_harness.harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, Figure, get_column
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, list_studies, load_matrix
 from chaos_harness.harness.campaign.sweep.study import answer_matrix
+from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.reports.trade_offs import build_tables, format_table, list_entries
 
 STORED = Path(__file__).with_name("studies.jsonl")
@@ -20,11 +24,12 @@ REAL = Path(__file__).with_name("studies_real.jsonl")
 SEED = 100
 """The studies were developed with their default seeds, which start at 0."""
 SYSTEMS = {"broker": "Kafka", "quorum": "Dynamo and Cassandra"}
+PRODUCTS = {"broker": "Kafka 4 and its Java client", "quorum": "Cassandra 5"}
 INTRODUCTION = f"""\
 # Standard trade-offs
 
 Each section is a bundled [study](../guides/sweeps.md#ask-a-question) of the simulated Kafka broker or of the
-quorum store, with [the defaults of Kafka or Cassandra](kafka-models.md#timeouts) unless its setup names
+quorum store, with [the defaults of Kafka or Cassandra](#the-real-defaults) unless its setup names
 others. Its answer and its table come from the command shown, with `--seed {SEED}`. A figure is the median
 over three seeds, with their range in parentheses. The guide explains
 [how to read them](../guides/sweeps.md#read-the-loss-and-the-costs). Latencies are those of a simulated
@@ -35,6 +40,13 @@ COMPARISON = """\
 
 `make studies-real` runs each row once on Apache Kafka 4.4.0 or Cassandra 5.0.9, on one machine (two Xeon
 cores, at a mean load of at most 6). Kafka has a separate controller, as the model has."""
+
+DEFAULTS = """\
+## The real defaults
+
+Other runs have short timeouts, which find bugs sooner. `--set defaults=real` changes the following settings
+to the product's defaults, unless you set them. The broker keeps three replicas, `min.insync.replicas=2`,
+`isolation.level=read_committed` and `auto.offset.reset=earliest`, because they define what is tested."""
 
 
 class RealRun(msgspec.Struct, frozen=True):
@@ -89,6 +101,13 @@ def _format_median(figure: Figure) -> str:
     return "none" if figure.is_zero else figure.format_median()
 
 
+def render_defaults(system: str) -> str:
+    plan = resolve_plan(Spec(system=system, workload="produce" if system == "broker" else "register"))
+    pairs = compare_defaults(plan.system, {}, plan.spec.config)
+    rows = [[f"`{name}`", *map(format_setting_value, values)] for name, values in pairs.items()]
+    return format_table([["Setting", "chaos", PRODUCTS[system]], *rows])
+
+
 def render() -> str:
     measured = read_measurements()
     matrices = [load_matrix(name) for name in list_studies()]
@@ -97,7 +116,8 @@ def render() -> str:
         parts.append(f"## {title}")
         for matrix in (each for each in matrices if each.system == system):
             parts += render_study(matrix, measured[matrix.name])
-    return "\n\n".join([*parts, COMPARISON, render_comparison(measured)])
+    parts += [COMPARISON, render_comparison(measured), DEFAULTS, *map(render_defaults, SYSTEMS)]
+    return "\n\n".join(parts)
 
 
 if __name__ == "__main__":

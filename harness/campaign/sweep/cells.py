@@ -18,7 +18,7 @@ from ..coverage import find_coverage
 from ..decision import Requirements, decide
 from ..runs import Finding, RunLine, describe_unrecovered_run, list_unshown_hazards, sketch_run
 from ..tally import Tally
-from .figures import Figure, summarize_impacts
+from .figures import LOST, Figure, summarize_impacts
 from .matrix import Matrix, Row, cell_expectation
 
 NO_FAULTS = "none"
@@ -140,7 +140,6 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     is_open = decision.verdict is Verdict.UNKNOWN and bool(runs)
     unrecovered = next((run for run in runs if run.get("unrecovered")), None)
     samples = [Sample(run.seed, run.impact) for run in sketches if run.impact]
-    failovers_s = [max(run["failovers_s"]) for run in runs if run.get("failovers_s")]
     return Cell(
         row=row.name,
         nemesis=nemesis,
@@ -159,7 +158,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         disagreements=tuple(decision.comparison.describe_failure(len(runs))),
         verdict=decision.verdict,
         not_shown=list_unshown_hazards(sketches) or msgspec.UNSET,
-        figures=summarize_impacts((each.impact for each in samples), failovers_s),
+        figures=_summarize_figures(samples, runs),
         worst=max(samples, key=_measure_damage, default=None),
         untested=None if found else _describe_untested(matrix, runs),
         unrecovered=describe_unrecovered_run(
@@ -168,6 +167,15 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         if unrecovered and decision.get_reason("unrecovered")
         else None,
     )
+
+
+def _summarize_figures(samples: Sequence[Sample], runs: Sequence[Mapping[str, Any]]) -> dict[str, Figure]:
+    failovers_s = [max(run["failovers_s"]) for run in runs if run.get("failovers_s")]
+    figures = summarize_impacts((each.impact for each in samples), failovers_s)
+    if LOST in figures and figures[LOST].high and any(run.get("unfenced") for run in runs):
+        # A deposed leader kept acknowledging writes, so a longer fault would have lost more.
+        figures[LOST] = msgspec.structs.replace(figures[LOST], until_healed=True)
+    return figures
 
 
 def _describe_untested(matrix: Matrix, runs: Sequence[Mapping[str, Any]]) -> str | None:

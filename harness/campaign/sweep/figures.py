@@ -46,7 +46,7 @@ class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
     at_most: float | None = None
     """For an outage, the highest upper bound of the runs, if each has one."""
     until_healed: bool = False
-    """For an outage, True if in some run it was not over when the fault ended."""
+    """True if in some run the outage or the loss was not over when the fault ended."""
     outlasts: bool = False
     """For such an outage, True if most of it came after the fault."""
     largest: int | None = None

@@ -90,7 +90,11 @@ def _list_findings(by_row: Mapping[str, Sequence[Cell]]) -> list[str]:
         f"{describe_faults(nemeses)} with {quote_rows(rows)}, {_describe_anomalies(*names)}"
         for (names, nemeses), rows in wrong.items()
     ]
-    parts += [f"nothing was found with {quote_rows(proven)}"] if proven else []
+    if proven:
+        clean = [cell for row in proven for cell in by_row[row]]
+        doubtful = sum(cell.verdicts.get("unknown", 0) for cell in clean)
+        doubt = f", but {doubtful} of those {sum(cell.runs for cell in clean)} runs were inconclusive"
+        parts.append(f"nothing was found with {quote_rows(proven)}{doubt * bool(doubtful)}")
     unknown = [row for row in silent if row not in proven]
     parts += [f"the results are inconclusive for {quote_rows(unknown)}"] if unknown else []
     return parts

@@ -138,6 +138,23 @@ def test_a_broker_sweep_says_if_no_leader_was_replaced(sweep, target, changes, i
     assert ("no failover was tested" in summarize_study(sweep(a=[line]))[-1]) == is_remarked
 
 
+@pytest.mark.parametrize("is_unfenced", [False, True])
+def test_a_loss_that_only_the_heal_ended_is_marked(sweep, is_unfenced):
+    takeover = Takeover(0, "partition", "n1", "n2", 3.0, is_unfenced=is_unfenced)
+    line = msgspec.structs.replace(run(7), tested=Tested(failovers=Failovers((takeover,))))
+    assert (
+        build_tables(list_entries(sweep(a=[line])))[0][1][1] == "7" + ", until the fault ended" * is_unfenced
+    )
+
+
+def test_the_summary_counts_the_inconclusive_runs_of_a_clean_row(sweep):
+    unknown = msgspec.structs.replace(run(), verdict=Verdict.UNKNOWN, reason="no operation succeeded")
+    assert (
+        "'a', but 2 of those 3 runs were inconclusive"
+        in summarize_study(sweep(a=[run(), *[unknown] * 2]))[-1]
+    )
+
+
 def test_the_failover_time_is_in_every_output(sweep, tmp_path):
     def fail_over(*seconds):
         takeovers = tuple(Takeover(0, "kill", "n1", "n2", each) for each in seconds)
