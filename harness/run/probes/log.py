@@ -56,7 +56,8 @@ class LogProbe:
         self._spawn(OBSERVER, self._observe())
         deadline = self._now_ns() + self._test.config["op.timeout.ms"] * 1_000_000
         self.write(0)
-        while self._deliveries and self._now_ns() < deadline:
+        # The observer can see a record before its producer gets the response.
+        while (self._deliveries or self._open_sends) and self._now_ns() < deadline:
             await asyncio.sleep(TRIAL_POLL_S)
             if self._has_failed and not self._open_sends:
                 # A new partition may reject its first record.
