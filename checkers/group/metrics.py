@@ -41,7 +41,7 @@ def count_idle_members(turns: Sequence[Turn]) -> int | None:
     """Return the median number of members without a partition, or None if no member joined the group."""
     idle: set[Process] = set()
     counts: list[int] = []
-    for turn in sorted(turns, key=lambda turn: turn.operation.end or turn.operation.start):
+    for turn in sorted(turns, key=lambda turn: (turn.operation.completion or turn.operation.invoke).index):
         if turn.operation.invoke.extra.get("plan") == "drain":
             continue
         idle.discard(turn.process)

@@ -45,18 +45,18 @@ def measure_stale_reads(history: History) -> Measure:
     pending: dict[Any, tuple[Any, int]] = {}
     reads = stale = 0
     for op in history.ops:
-        if op.f not in ("read", "write", "cas") or op.type not in ("invoke", "ok"):
+        if op.f not in ("read", "final-read", "write", "cas") or op.type not in ("invoke", "ok"):
             continue
         value = make_hashable(op.value[1] if op.f == "cas" else op.value)
         if op.type == "invoke":
             pending[op.process] = op.key, newest.get(op.key, -1)
-            if op.f != "read":
+            if op.f in ("write", "cas"):
                 begun[op.key, value] = op.index
             continue
         key, newest_at_start = pending.pop(op.process)
         since = -1 if value is None else visible.setdefault((key, value), op.index)
         newest[key] = max(newest.get(key, -1), begun.get((key, value), -1))
-        if op.f == "read":
+        if op.f in ("read", "final-read"):
             reads += 1
             stale += since < newest_at_start
     return Measure("stale reads", stale if reads else None)
