@@ -27,7 +27,10 @@ from chaos_harness.harness.run.stored import store
 RUNS = (
     {"workload": "eos"},
     {"workload": "group"},
+    {"workload": "hot-key"},
     {"system": "quorum", "workload": "register", "time_limit": 30},
+    {"system": "quorum", "workload": "convergence"},
+    {"system": "quorum", "workload": "write-once", "nodes": 5},
 )
 
 
@@ -103,8 +106,14 @@ def main() -> None:
                 store.read_run_spec(run),
                 store.read_probing(run),
             )
+            events = store.read_node_events(run)
         context = chaos.CheckContext(
-            workload=spec.workload, config=spec.config, concurrency=spec.concurrency, probing=probing
+            system=spec.system,
+            events=events,
+            workload=spec.workload,
+            config=spec.config,
+            concurrency=spec.concurrency,
+            probing=probing,
         )
         time_measures(chaos.History(history.ops), context)  # A run has loaded the kinds of fault already.
         print(f"{spec.workload}: {time_measures(history, context)[1] / run_s:.2%} of the run's CPU time")
@@ -112,8 +121,11 @@ def main() -> None:
             copies = size // len(history.operations) + 1
             gc.disable()
             large, probes = repeat(history, copies), repeat_probes(probing, copies, history.end_ns)
+            # Only a store's measures read the events of its nodes.
+            offsets = range(0, copies * history.end_ns, history.end_ns) if "system" in options else ()
+            repeated = [replace(event, time=event.time + by) for by in offsets for event in events]
             gc.enable()
-            pairing_s, measuring_s = time_measures(large, replace(context, probing=probes))
+            pairing_s, measuring_s = time_measures(large, replace(context, probing=probes, events=repeated))
             count = len(large.operations)
             print(
                 f"{count:>11,} operations: {measuring_s / count * 1e6:.1f} µs each, "

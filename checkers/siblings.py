@@ -14,7 +14,11 @@ reported again.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Mapping
+from functools import cached_property
+from itertools import accumulate
+from operator import or_
 from typing import Any
 
 from msgspec.structs import replace
@@ -197,11 +201,19 @@ class _KeyHistory:
         A value that an acknowledged put has seen was replaced on purpose, whatever became of that put.
         """
         if get.invoke.index not in self._covered:
-            covered = self.compute_causal_past_bitmask(_read_siblings(get))
-            for put, past in zip(self.puts.values(), self.past, strict=True):
-                covered |= past if succeeded_before(put, get) else 0
-            self._covered[get.invoke.index] = covered
+            ends, pasts = self._replaced
+            replaced = pasts[bisect_left(ends, get.invoke.index)]
+            self._covered[get.invoke.index] = replaced | self.compute_causal_past_bitmask(_read_siblings(get))
         return self._covered[get.invoke.index]
+
+    @cached_property
+    def _replaced(self) -> tuple[list[int], list[int]]:
+        """The ends of the acknowledged puts, and for each number of them a bitmask of what they have seen."""
+        puts = zip(self.puts.values(), self.past, strict=True)
+        done = sorted(
+            (put.completion.index, past) for put, past in puts if put.completion and put.outcome == "ok"
+        )
+        return [end for end, _ in done], list(accumulate((past for _, past in done), or_, initial=0))
 
     def _trace(self, value: Any) -> Missing:
         def shows(get: Operation) -> bool:

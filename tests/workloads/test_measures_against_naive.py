@@ -100,7 +100,7 @@ POWER, UNSYNCED = [strike("power", "all")], {"commitlog.sync": "periodic"}
 LOSSY = {
     "produce": ({}, POWER, {}),
     "keyed-order": ({}, POWER, {}),
-    "group": ({"group.policy": "commit-before", "group.crash.probability": 0.2}, [], {}),
+    "group": ({"group.policy": "commit-before", "group.crash.probability": 0.2}, [], {"seconds": 20}),
     "set": (UNSYNCED, POWER, STORE),
     "write-once": (UNSYNCED, POWER, STORE),
     "set-rmw": ({}, [], STORE),
