@@ -72,20 +72,6 @@ def describe_loss(loss: Loss | None) -> str:
     return total + (f" ({seconds})" if seconds else "")
 
 
-def describe_impact(impact: Impact) -> str:
-    """Return the one line that summarizes a run, or an empty string if nothing was measured."""
-    if impact.longest_outage_s is None and not (impact.loss or impact.latencies or impact.measures):
-        return ""
-    parts = [describe_loss(impact.loss)]
-    if impact.faults or impact.longest_outage_s:
-        parts += [_describe_outage("write", impact.writes), _describe_outage("read", impact.reads)]
-    medians = ", ".join(f"{each.operation} {format_ms(each.median_ms)}" for each in impact.latencies[:2])
-    parts.append(f"median {medians}" if medians else f"latency {NOT_MEASURED}")
-    if impact.simulated:
-        parts[-1] += " (simulated times)"
-    return "; ".join([*parts, *(f"{each.name} {format_measure(each)}" for each in impact.measures)])
-
-
 def has_fault_costs(impact: Impact) -> bool:
     """Return True if any figure belongs to a single fault, which none does in a run before 0.13."""
     spans = (*impact.faults, *impact.unprovoked)

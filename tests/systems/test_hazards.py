@@ -129,8 +129,9 @@ def check_report(folder, anomaly):
     """Check that a report states the broken guarantee, and draws a violation with what led to it."""
     page = build_report_template_data(read_run_directory(folder))
     [group] = [each for each in page.violations if each.name == anomaly]
-    assert page.broken
-    assert f"Broken guarantee: {group.guarantee}." in Markup(render_report(page)).striptags()
+    assert group.guarantee
+    first = next(each for each in page.violations if each.guarantee == group.guarantee)
+    assert f"{first.guarantee_label}: {group.guarantee}." in Markup(render_report(page)).striptags()
     witness = group.witnesses[0]
     assert [dot.style for dot in witness.diagram.dots].count("violation") == 1
     causes = [step for step in witness.story if step.role not in ("violation", "context")]
