@@ -11,8 +11,8 @@ from .advice import LABEL_WIDTH, replace_control_characters
 from .impact import MARGIN_S, NOT_MEASURED, format_ms, has_fault_costs, is_slower
 
 MAX_ROWS = 6
-MAX_PADDING = 72
-"""A longer label does not widen the column of the others."""
+MAX_WIDTH = 115
+"""If the labels and the costs are wider together, each cost stands below its label."""
 NO_FAULT = "no injected fault"
 OWN_FAULTS_MARK = "*"
 OWN_FAULTS = "the workload also crashed or stalled a client then, which may have prolonged it"
@@ -53,11 +53,13 @@ def format_rows(impact: Impact, spans: Sequence[FaultSpan], *, verbose: bool = F
         remark = f" (the worst of {len(same)})" if len(same) > 1 else ""
         rows.append((max(same, key=lambda span: _rank(span, impact)), label, remark))
     rows.sort(key=lambda row: row[0].start_s)
-    width = max((len(label) for _, label, _ in rows if len(label) <= MAX_PADDING), default=0)
-    lines = [
-        (f"at {span.start_s:.1f} s", f"{label:<{width}}  {describe_cost(span, impact, verbose=verbose)}{end}")
-        for span, label, end in rows
-    ]
+    costs = [describe_cost(span, impact, verbose=verbose) + remark for span, _, remark in rows]
+    width = max((len(label) for _, label, _ in rows), default=0)
+    is_narrow = width + max(map(len, costs), default=0) <= MAX_WIDTH
+    lines = []
+    for (span, label, _), cost in zip(rows, costs, strict=True):
+        time = f"at {span.start_s:.1f} s"
+        lines += [(time, f"{label:<{width}}  {cost}")] if is_narrow else [(time, label), ("", f"→ {cost}")]
     if omitted:
         lines.append(("and", f"{omitted} more faults that cost no more; --verbose lists them"))
     if any(_has_own_faults(span) for span, _, _ in rows):

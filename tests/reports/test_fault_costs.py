@@ -111,6 +111,13 @@ def test_unprovoked_outages_have_a_row_for_each_cause():
     ]
 
 
+def test_costs_move_below_their_labels_if_a_row_would_be_too_wide():
+    assert print_lines(run(fault(label="x" * 110))) == [
+        f"  at 10.0 s  {'x' * 110}",
+        "             → no outage",
+    ]
+
+
 def test_output_that_the_workload_also_disturbed_has_a_footnote():
     row, note = print_lines(run(fault(output=stop(10, 13), has_own_faults=True)))
     assert row.endswith("output* stopped for 3.0 s")
