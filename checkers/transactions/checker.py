@@ -276,18 +276,21 @@ def get_consistency_model(context: CheckContext) -> str:
     """Return the consistency model to check. Use the explicitly configured model if there is one, then the
     stated guarantee, then the model that the `isolation` setting implies, and otherwise the strongest model.
 
-    With reads from standbys, snapshot isolation is weakened to parallel snapshot isolation. Standbys expose
-    commits in log order and the primary in memory order, so a long fork is possible (Jepsen, Amazon RDS for
-    PostgreSQL 17.4).
+    The weakest level that any client gets counts, and a standby provides snapshot isolation at most. That
+    is weakened to parallel snapshot isolation: standbys expose commits in log order and the primary in memory
+    order, so a long fork is possible (Jepsen, Amazon RDS for PostgreSQL 17.4).
     """
     asked = _get_elle_checker_option(context, "consistency-model", None)
     if asked:
         return parse_consistency_model(str(asked)).name
     model = ISOLATION.get(str(context.config.get("isolation", "")), DEFAULT)
     model = stated.get_stated(context.config, stated.ISOLATION) or model
+    reads_standby = context.config.get("reads") == "standby"
+    if reads_standby and model == "serializable":
+        model = "snapshot-isolation"
     if order := stated.get_stated(context.config, stated.ORDER):
         model = _BY_ORDER[order].get(model, model)
-    if context.config.get("reads") == "standby" and model == "snapshot-isolation":
+    if reads_standby and model == "snapshot-isolation":
         return "parallel-snapshot-isolation"
     return model
 

@@ -57,6 +57,13 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The evidence for that level."""
     driver: str = ""
     """The bundled driver, if the adapter names it."""
+    reads_replicas: bool = False
+    """True if read-only transactions ran at replicas too."""
+
+    def apply(self, config: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the settings with which the bundled PostgreSQL gives its clients the same isolation."""
+        level = {"isolation": self.isolation} if self.isolation else {}
+        return {**config, **level, **({"reads": "standby"} if self.reads_replicas else {})}
 
 
 def get_stated(config: Mapping[str, Any], setting: Setting) -> str:

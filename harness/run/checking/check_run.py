@@ -86,7 +86,7 @@ def check_and_explain(
     context = CheckContext(
         system=spec.system,
         workload=spec.workload,
-        config={**spec.config, "isolation": terms.isolation} if terms and terms.isolation else spec.config,
+        config=terms.apply(spec.config) if terms else spec.config,
         bugs=frozenset(spec.bugs),
         events=recording.events,
         options=options or {},

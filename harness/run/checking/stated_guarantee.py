@@ -85,6 +85,11 @@ def describe_terms(config: Mapping[str, Any], terms: Terms) -> Iterator[str]:
             f"checked at isolation={terms.isolation}, because {terms.reason}: "
             f"to check another level, state it with --set {ISOLATION.name}"
         )
+    if terms.reads_replicas and not config.get("elle.consistency-model"):
+        yield (
+            "checked for parallel snapshot isolation at most, because replicas ran reads at repeatable-read "
+            "at most: to check a higher level, remove --set sql.reads=any"
+        )
 
 
 def _list_faults_before(anomaly: Anomaly, history: History) -> History:

@@ -16,6 +16,8 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
+from msgspec.structs import replace
+
 from ....harness.api.blame import fill_default_settings
 from ....harness.api.capabilities import DefiniteFailure, Indeterminate
 from ....harness.api.cluster import Cluster
@@ -175,6 +177,8 @@ class SqlProtocol(StoreProtocol):
     ) -> Sequence[Feature]:
         if not capabilities.isdisjoint(FORMS_NEEDED):
             self._terms = await self._negotiate(cluster, self._forms.fill(config))
+            if config.get(READS.name) == "any" and await self._has_replica(cluster, self._forms.fill(config)):
+                self._terms = replace(self._terms or Terms(), reads_replicas=True)
         try_rollback = partial(self._try_rollback, cluster, self._forms.fill(config))
         no_rollback = await try_rollback() and await try_rollback()  # One failure may be due to an election.
         self.rolls_back = not no_rollback
@@ -197,6 +201,14 @@ class SqlProtocol(StoreProtocol):
             Feature(f"usual form of {name}", frozenset({name}), f"{error}. The clients use {options[name]}")
             for name, error in self._forms.rejected.items()
         ]
+
+    async def _has_replica(self, cluster: Cluster, config: Mapping[str, Any]) -> bool:
+        """Return True unless every node is known to be a primary, where readers get the level of writers."""
+        with contextlib.suppress(*FAILURES):
+            async with asyncio.timeout(HEALTH_S):
+                addresses = [cluster.address(node, client=PROBE_HOST) for node in cluster.members]
+                return REPLICA in [await self.read_role(address, config) for address in addresses]
+        return True
 
     async def _connect_anywhere(self, cluster: Cluster, config: Mapping[str, Any]) -> Connection:
         async with asyncio.timeout(HEALTH_S):

@@ -8,10 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaos_harness.checkers.transactions.checker import get_consistency_model
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Indeterminate
+from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
+from chaos_harness.harness.api.stated_guarantee import Terms
 from chaos_harness.harness.api.topology import NodeInfo, Topology
 from chaos_harness.harness.api.wire_protocol import PROBE_TIMEOUT
 from chaos_harness.harness.api.workload import Invocation
@@ -197,6 +200,33 @@ def test_default_level_counts_only_if_none_is_requested(server):
     server.run(PLAIN_BEGIN)
     assert server.protocol.get_terms().isolation == "read-committed"
     server.run({})
+    assert server.protocol.get_terms() is None
+
+
+@pytest.mark.parametrize(
+    ("reads", "has_replica", "model"),
+    [
+        ("any", True, "parallel-snapshot-isolation"),
+        ("any", False, "serializable"),
+        ("primary", True, "serializable"),
+    ],
+)
+@pytest.mark.parametrize("stated", [{}, {"guarantee.isolation": "serializable"}])
+def test_weakest_level_of_any_client_is_checked(server, monkeypatch, reads, has_replica, model, stated):
+    async def find_replica(*_):
+        return has_replica
+
+    monkeypatch.setattr(PostgresProtocol, "_has_replica", find_replica)
+    server.changes = {" ISOLATION LEVEL SERIALIZABLE": ""}
+    config = {"isolation": "serializable", "sql.reads": reads, **stated}
+    server.run(config)
+    terms = server.protocol.get_terms() or Terms()
+    assert get_consistency_model(CheckContext(config=terms.apply(config))) == model
+
+
+def test_primaries_alone_keep_their_level(server):
+    server.changes = {" ISOLATION LEVEL SERIALIZABLE": ""}
+    server.run({"sql.reads": "any"})
     assert server.protocol.get_terms() is None
 
 
