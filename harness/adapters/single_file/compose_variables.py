@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 from ...api.errors import UserError
+from ...files.variables import OPERATOR, apply_operator, replace_references
 
-VARIABLE = re.compile(r"\$(?:(?P<dollar>\$)|(?P<bare>[A-Za-z_]\w*)|\{)", re.ASCII)
-BRACED = re.compile(r"(?P<name>[A-Za-z_]\w*)(?:(?P<how>:?[-?+])(?P<other>.*))?", re.ASCII | re.DOTALL)
+BRACED = re.compile(rf"(?P<name>[A-Za-z_]\w*)(?:(?P<how>{OPERATOR})(?P<other>.*))?", re.ASCII | re.DOTALL)
 ASSIGNMENT = re.compile(
     r"""[ \t]*(?:\#[^\n]*|(?:export[ \t]+)?(?P<name>[\w.-]+)[ \t]*(?:[=:][ \t]*(?:
         (?:'(?P<literal>(?:[^'\\]|\\[^'])*)'|"(?P<quoted>(?:[^"\\]|\\[nrt"\\$])*)")[ \t]*(?:\#[^\n]*)?
@@ -49,51 +50,23 @@ def substitute_variables(where: str, text: str, known: Mapping[str, str]) -> str
     """Substitute variables such as `${NAME:-${OTHER}}`. Raises `UserError` for invalid syntax or a missing
     required variable.
     """
-    parts = []
-    position = 0
-    while found := VARIABLE.search(text, position):
-        parts.append(text[position : found.start()])
-        position = found.end()
-        if found["dollar"] or found["bare"]:
-            parts.append(found["dollar"] or known.get(found["bare"], ""))
-            continue
-        end = _find_closing_brace(text, position)
-        braced = None if end is None else BRACED.fullmatch(text, position, end)
-        if end is None or braced is None:
+
+    def evaluate(body: str) -> str:
+        if body == "$":
+            return body
+        if (reference := BRACED.fullmatch(body)) is None:
             raise UserError(
                 f"{where}: invalid variable reference: expected ${{NAME}} or ${{NAME:-default}}: "
                 "write $$ for a dollar sign"
             )
-        parts.append(
-            _evaluate_variable_reference(
-                where, braced["name"], braced["how"] or "", braced["other"] or "", known
-            )
-        )
-        position = end + 1
-    return "".join([*parts, text[position:]])
+        name, operator = reference["name"], reference["how"] or ""
+        other = partial(substitute_variables, where, reference["other"] or "", known)
+        value = apply_operator(known.get(name), operator, other)
+        if value is None and operator:
+            raise UserError(f"{where}: {name} is not set: {other()}".removesuffix(": "))
+        return value or ""
 
-
-def _find_closing_brace(text: str, start: int) -> int | None:
-    depth = 1
-    for position in range(start, len(text)):
-        depth += (text[position] == "{") - (text[position] == "}")
-        if not depth:
-            return position
-    return None
-
-
-def _evaluate_variable_reference(
-    where: str, name: str, how: str, other: str, known: Mapping[str, str]
-) -> str:
-    is_set = name in known and (known[name] != "" or not how.startswith(":"))
-    if how.endswith("+"):
-        return substitute_variables(where, other, known) if is_set else ""
-    if is_set:
-        return known[name]
-    other = substitute_variables(where, other, known)
-    if how.endswith("?"):
-        raise UserError(f"{where}: {name} is not set{f': {other}' if other else ''}")
-    return other
+    return replace_references(text, evaluate)
 
 
 def read_env_file(path: Path, known: Mapping[str, str]) -> dict[str, str]:

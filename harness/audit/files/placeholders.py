@@ -7,13 +7,16 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from ...files.variables import OPERATOR, apply_operator, replace_references
+
 MAX_DEPTH, MAX_LENGTH = 8, 10_000
-_PLACEHOLDER = re.compile(
-    r"\$\{env:(?P<provided>\w+)\}"
-    r"|\$\{(?!(?:file|directory|dir|secrets|configmaps|vault|env):)(?P<name>[\w.]+(?:(?<=[a-z])-[a-z][\w.]*)*)"
-    r"(?:(?P<operator>:?[-?]|:)(?P<default>[^{}]*))?\}"
-    r"|(?<!\$)\$(?P<bare>[A-Za-z_]\w*)"
+_REFERENCE = re.compile(
+    r"env:(?P<provided>\w+)"
+    r"|(?!(?:file|directory|dir|secrets|configmaps|vault|env):)(?P<name>[\w.]+(?:(?<=[a-z])-[a-z][\w.]*)*)"
+    rf"(?:(?P<operator>{OPERATOR}|:)(?P<other>.*))?",
+    re.DOTALL,
 )
+"""Matches the text between the braces in the syntax of Compose, Spring or Kafka's provider of variables."""
 _UNRESOLVED = re.compile(r"\$[{(A-Za-z_]|\{\{|#\{|<%|%\(|^@.+@$|^<.+>$|^%.+%$|^__.+__$")
 
 
@@ -27,17 +30,19 @@ def expand_placeholders(
     """
     defaulted: list[str] = []
 
-    def expand_matched_placeholder(found: re.Match[str]) -> str:
-        name, operator = found["provided"] or found["name"] or found["bare"], found["operator"]
-        if name in variables and (variables[name] or operator != ":-" or spring):
-            return variables[name]
-        if operator is None or operator.endswith("?"):
-            return found[0]
-        defaulted.append(name)
-        return (operator[1:] if spring else "") + found["default"]
+    def evaluate(body: str) -> str | None:
+        if (found := _REFERENCE.fullmatch(body)) is None:
+            return None
+        name, operator, other = found["provided"] or found["name"], found["operator"] or "", found["other"]
+        if operator == ":" or (spring and operator in (":-", ":+")):
+            operator, other = "-", operator[1:] + other
+        value = apply_operator(variables.get(name), operator, lambda: other)
+        if value is not None and not variables.get(name) and value != variables.get(name):
+            defaulted.append(name)
+        return value
 
     for _ in range(MAX_DEPTH):
-        if len(text) > MAX_LENGTH or text == (text := _PLACEHOLDER.sub(expand_matched_placeholder, text)):
+        if len(text) > MAX_LENGTH or text == (text := replace_references(text, evaluate)):
             break
     return text, defaulted
 
@@ -48,5 +53,7 @@ def has_placeholder(text: str) -> bool:
 
 def find_first_referenced_variable(text: str) -> str | None:
     """Return the name of the first variable that `text` refers to."""
-    found = _PLACEHOLDER.search(text)
-    return found and (found["provided"] or found["name"] or found["bare"])
+    bodies: list[str] = []
+    replace_references(text[:MAX_LENGTH], bodies.append)
+    found = next(filter(None, map(_REFERENCE.fullmatch, bodies)), None)
+    return found and (found["provided"] or found["name"])
