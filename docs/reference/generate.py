@@ -615,6 +615,8 @@ def _render_hazards(name: str) -> str:
             default = _look_up_default(name, row.equivalent or setting, row.unless)
         else:
             default = "No: the application decides."
+        if row.common:
+            default = f"**In common setups**: {row.common} Otherwise {default.removeprefix('No: ')}"
         command = row.format_command(name)
         rows.append(
             (
