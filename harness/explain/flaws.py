@@ -16,6 +16,7 @@ import msgspec
 
 from ..api.advice import Advice, Precondition, Step
 from ..api.anomalies import Cause, Severity, get_anomaly_definition
+from ..api.failures import IMPOSSIBLE_REPLY
 from ..api.history.history import History
 from ..api.node import NodeEvent
 from ..api.releases import FlawEvidence, includes_anomaly
@@ -125,8 +126,9 @@ def _find_suspects(
     times = [op.time for op in ops] + [step.time for step in anomaly.story if step.op not in faults]
     if not times:
         return {}
-    # Whatever blocks clients for good may have happened at any earlier time.
-    began = 0 if _is_stuck(anomaly.name) else min(times)
+    # Whatever blocks clients for good may have happened at any earlier time. A wrong reply to a check of the
+    # protocol is recorded only after the last check.
+    began = 0 if _is_stuck(anomaly.name) or anomaly.name == IMPOSSIBLE_REPLY else min(times)
     ended = math.inf if get_anomaly_definition(anomaly.name).at_end else max(times)
     named = {anomaly.where or "", *iter_json_strings([anomaly.data, *([op.key, op.value] for op in ops)])}
     # A transaction or a poll also names partitions that have nothing to do with a local anomaly.

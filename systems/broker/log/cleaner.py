@@ -75,7 +75,8 @@ class Cleaner:
             bound = log.producers.compute_last_stable_offset(high_watermark)
         segments = log.list_closed_segments_below(bound)
         clean_until = log.cleaned.clean_until
-        for place, segment in enumerate(segments):
+        # Without a lag, Kafka also compacts records from the future (LogCleanerManager.cleanableOffsets).
+        for place, segment in enumerate(segments if limits.min_lag_ms > 0 else ()):
             if segment.end_offset > clean_until and now_ms - segment.max_timestamp < limits.min_lag_ms:
                 segments = segments[:place]
                 break

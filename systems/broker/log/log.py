@@ -410,6 +410,13 @@ class Log:
                 return offset, self.read(offset, end_offset, 1).records
         return None
 
+    def find_segment_end(self, timestamp_ms: int) -> int:
+        """Return the end of the first segment whose largest timestamp is at least `timestamp_ms`. That
+        timestamp may belong to a record that was deleted or compacted.
+        """
+        ends = (each.end_offset for each in self._segments if each.max_header_timestamp >= timestamp_ms)
+        return next(ends, self.end_offset)
+
     def find_max_timestamp(self, end_offset: int) -> int:
         """Return the largest timestamp below `end_offset`, or -1 if there are no records."""
         found = (s.find_max_timestamp(self.start_offset, end_offset) for s in self._iter_readable_segments())

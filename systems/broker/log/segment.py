@@ -41,6 +41,8 @@ class Segment:
         self._ends = array("q")
         self._positions = array("q")
         self._timestamps = array("q")
+        self._emptied: dict[int, int] = {}
+        """The timestamp in the header of each batch that compaction has emptied, by its base offset."""
         self._modified = (-1, 0)
         """The segment's size, and the time at which `measure_age_ms` first saw that size."""
 
@@ -164,6 +166,12 @@ class Segment:
     def max_timestamp(self) -> int:
         return max(self._timestamps, default=-1)
 
+    @property
+    def max_header_timestamp(self) -> int:
+        """The largest timestamp of any batch, including the empty ones."""
+        emptied = (time for offset, time in self._emptied.items() if offset < self.end_offset)
+        return max([self.max_timestamp, *emptied])
+
     def measure_age_ms(self, now_ms: int) -> int:
         """Return the age of the newest record. If no record has a timestamp, count from the last append, as
         Kafka does with the file's modification time.
@@ -192,6 +200,8 @@ class Segment:
         self._positions.append(position)
         # An empty batch gets no timestamp, so that a timestamp search never returns it.
         self._timestamps.append(header.max_timestamp if header.records else -1)
+        if not header.records:
+            self._emptied[header.base_offset] = header.max_timestamp
 
     def _get_file_position_of_batch(self, place: int) -> int:
         return self._positions[place] if place < len(self._positions) else self.size

@@ -288,6 +288,9 @@ class Fetching(InSync):
     def find_batch_by_time(self, timestamp_ms: int, end_offset: int) -> tuple[int, bytes] | None:
         return self._log.find_batch_by_timestamp(timestamp_ms, end_offset)
 
+    def find_segment_end(self, timestamp_ms: int) -> int:
+        return self._log.find_segment_end(timestamp_ms)
+
     def find_max_timestamp(self, end_offset: int) -> int:
         return self._log.find_max_timestamp(end_offset)
 

@@ -16,6 +16,7 @@ from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..log.batch import CorruptBatch, parse_batch_header
 from ..log.compression import BadCompression
 from ..log.records import BadRecords, find_record_by_time
+from ..observation.events import FlawActed
 from ..replication.leader import Leader
 from ..replication.replicas import ReplicaManager
 
@@ -89,6 +90,14 @@ class ListOffsets(Service):
                 if wanted == MAX_TIMESTAMP:
                     wanted = leader.find_max_timestamp(end)
                 offset, timestamp = _search_by_time(leader, wanted, end)
+                # As in Kafka, only the first segment with a large enough timestamp is searched.
+                stops_early = "time-search-stops-early" in self._broker.env.bugs and part.timestamp >= 0
+                if stops_early and offset >= leader.find_segment_end(wanted):
+                    place = f"{topic}/{part.partition_index}"
+                    did = f"ends a search by time in {place} before the segment with offset {offset}"
+                    # A failed check of the protocol names no partition, so the evidence must match all.
+                    FlawActed("time-search-stops-early", did).emit(self._broker.env)
+                    offset = timestamp = -1
             epoch = -1
             if offset >= 0:
                 # At the end of the log, report the epoch that would write the next record.
