@@ -4,9 +4,14 @@ checkers stays fast.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ...harness.api.anomalies import get_anomaly_descriptions
+from ...harness.api.app_input import get_input_topics
 from ...harness.api.checker import CheckContext, Checker
+from ...harness.api.client_activity import ClientActivity
 from ...harness.api.history.history import History
+from ...harness.api.probes import Wait
 from ...harness.api.results import Result
 from ...harness.app.comparison import (
     CRASH_LOOP,
@@ -38,6 +43,13 @@ class AppChecker(Checker):
             "at-least-once": "no output of the application was lost",
             "at-most-once": "no output of the application was duplicated",
         }.get(str(context.config.get("app.promise", "exactly-once")), "")
+
+    def list_waits(self, history: History, context: CheckContext) -> Sequence[Wait]:
+        from .final_reads import collect_inputs_and_outputs
+        from .latency import list_waits
+
+        own = ClientActivity(context.events).collect_written_offsets(get_input_topics(context.config))
+        return list_waits(collect_inputs_and_outputs(history, context.config, own))
 
     def check(self, history: History, context: CheckContext) -> Result:
         from .last_activity import add_exit_remark

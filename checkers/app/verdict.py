@@ -122,7 +122,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         anomalies=anomalies,
         measures=_count_inputs_and_outputs(known, found)
         | build_contract_measures(known, warm_up, describe_unordered_outputs(known, expected))
-        | measure_calm_latency(known, history)
+        | measure_calm_latency(known, history, context)
         | _build_metrics_and_verdict_notes(known, program, found, context, duplicates.note),
         thin=reason is not None and not going_on and reason not in (warm_up.reason, duplicates.reason),
         remarks=tuple(remarks) or msgspec.UNSET,

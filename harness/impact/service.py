@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ..api.history.history import History
-from ..api.impact import END_TO_END, NO_READS, FaultSpan, Impact, Latency, Outage
+from ..api.impact import END_TO_END, NO_READS, FaultSpan, Impact, Outage
 from ..api.probes import Probing, Wait
 from ..histories.fault_intervals import find_fault_intervals, label_fault
 from .latency import MIN_SAMPLES, Samples
@@ -70,13 +70,6 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
         latencies=latencies,
         unmeasured=unmeasured,
     )
-
-
-def measure_end_to_end(history: History, spans: Iterable[tuple[int, int]]) -> Latency | None:
-    """Return the latency outside faults, given when each input was sent and when its result was seen."""
-    disturbed = Spans((start, end + SETTLING) for _, (start, end), _ in list_faults(history, history.end_ns))
-    samples = Samples(END_TO_END, (Wait("", *span) for span in spans))
-    return samples.measure_outside(disturbed, Span(0, history.end_ns))
 
 
 def list_faults(history: History, end: int) -> list[Fault]:

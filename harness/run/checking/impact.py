@@ -8,7 +8,7 @@ from ...api import registry
 from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
 from ...api.history.history import History
-from ...api.impact import END_TO_END, MAX_MEASURES, Impact, Latency
+from ...api.impact import MAX_MEASURES, Impact
 from ...api.profiles import merge_profile_with_user_settings
 from ...api.real_defaults import compare_defaults
 from ...api.results import Verdict
@@ -42,14 +42,9 @@ def measure_impact(
     is_read_back = phases.read_back_ns is not None or (result.verdict is Verdict.VALID and not has_accepted)
     is_read_back &= not result.unread_because and all(each.code != READS_SKIPPED for each in result.problems)
     service = add_loss(service, history, result.results, is_read_back=is_read_back, kinds=get_kinds(context))
-    # Only the checker of an application knows which output belongs to which input.
-    whole = [
-        msgspec.convert(r.measures[END_TO_END], Latency) for r in result.results if END_TO_END in r.measures
-    ]
     own = workload.measure(history, msgspec.structs.replace(context, config=config), result.results)
     return msgspec.structs.replace(
         service,
-        latencies=(*whole, *service.latencies),
         measures=tuple(own[:MAX_MEASURES]),
         cpu_wait_share=context.probing.cpu_wait_share if context.probing else None,
         simulated=registry.is_simulated(spec.backend),

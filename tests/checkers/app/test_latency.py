@@ -2,13 +2,47 @@
 
 from __future__ import annotations
 
-from chaos_harness.checkers.app.latency import _measure_backlog
+from types import SimpleNamespace
+
+import pytest
+
+from chaos_harness.checkers.app.final_reads import Observations
+from chaos_harness.checkers.app.latency import _measure_backlog, list_waits
+from chaos_harness.harness.app.comparison import Input
+from chaos_harness.harness.impact.outages import Backlog, find_gaps, summarize
+from chaos_harness.harness.impact.spans import Span
 
 S = 1_000_000_000
 
 
 def spans(*seconds: tuple[float, float]) -> list[tuple[int, int]]:
     return [(int(sent * S), int(seen * S)) for sent, seen in seconds]
+
+
+@pytest.mark.parametrize(
+    ("delays", "committed", "bounds"),
+    [
+        ("0000000000", 10, (0, 0)),
+        ("0043210000", 10, (4, 4)),
+        ("00---00000", 10, (0, 0)),  # Filtered or lost.
+        ("000000----", 10, (0, 0)),
+        ("000000----", 6, (4, None)),
+        ("000000----", None, (4, None)),
+        ("0---0000--", 8, (0, 0)),  # A filter that commits only after an output.
+        ("0--00-----", 5, (5, None)),
+    ],
+)
+def test_outage_of_the_output(delays: str, committed: int | None, bounds: tuple[int, int | None]) -> None:
+    """Each second has an input, and a digit is the number of seconds until its output."""
+    known = Observations(done=None if committed is None else {"in/0": committed})
+    for second, delay in enumerate(delays):
+        id = f"chaos-{second}"
+        known.inputs.append(Input(id=id, key="k", place="in/0", offset=second))
+        known.sends[id] = SimpleNamespace(outcome="ok", start=second * S, end=second * S)
+        if delay != "-":
+            known.seen[id] = (second + int(delay)) * S
+    backlog = Backlog(list_waits(known), Span(0, len(delays) * S), is_output=True)
+    assert summarize(find_gaps(backlog)).bounds == bounds
 
 
 def test_stall_is_waiting_inputs_without_output() -> None:
