@@ -34,7 +34,7 @@ class Period(msgspec.Struct, frozen=True, omit_defaults=True):
     start_s: float
     end_s: float
     partial: bool = False
-    """True if another partition, shard or node completed work of the same kind meanwhile."""
+    """True if another partition or shard was served for most of this time."""
     unfinished: bool = False
     """True if the workload ended first, so that the outage may have been longer."""
     until_healed: bool = False

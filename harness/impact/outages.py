@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from math import inf
@@ -130,10 +131,13 @@ def _describe(span: Span, gaps: list[Gap], heals: Sequence[int]) -> Period:
     start, end = longest.proven or longest.possible
     is_unfinished = any(gap.is_unfinished for gap in gaps)
     is_healed = bisect_right(heals, start + MIN_OUTAGE // 2) < bisect_right(heals, end)
+    down: Counter[str] = Counter()
+    for gap in gaps:
+        down[gap.unit] += _measure(gap.possible)
     return Period(
         to_seconds(span.start),
         to_seconds(span.end),
-        partial=not longest.peers <= {gap.unit for gap in gaps},
+        partial=any(2 * down[unit] < _measure(span) for unit in longest.peers),
         unfinished=is_unfinished,
         until_healed=is_healed and not is_unfinished,
         is_output=longest.is_output,

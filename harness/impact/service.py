@@ -48,7 +48,7 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
     found: dict[str, list[Gap]] = {}
     for name, backlog in evidence.backlogs.items():
         found.setdefault("output" if backlog.is_output else name, []).extend(find_gaps(backlog))
-    gaps = {name: _Gaps(each) for name, each in found.items()}
+    gaps = {name: _Gaps(each, faults) for name, each in found.items()}
     own_faults = _find_own_faults(history) if found.get("output") else Spans()
     reaches = Spans((start - MIN_OUTAGE, end + SETTLING) for _, (start, end), _ in faults)
     everything = [gap for each in gaps.values() for gap in each.all]
@@ -136,7 +136,8 @@ def omit_start_up(waits: Sequence[Wait], first_fault: int) -> list[Wait]:
 class _Gaps:
     """The gaps of one kind of work, indexed by time."""
 
-    def __init__(self, gaps: Iterable[Gap]) -> None:
+    def __init__(self, gaps: Iterable[Gap], faults: Iterable[Fault]) -> None:
+        self._onsets = sorted(fault.span.start for fault in faults)
         self.all = sorted(gaps, key=lambda gap: gap.possible)
         self._starts = [gap.possible.start for gap in self.all]
         self._widest = max((gap.possible.end - gap.possible.start for gap in self.all), default=0)
@@ -153,8 +154,14 @@ class _Gaps:
         gaps = (
             gap if _get_start(gap) >= start - MIN_OUTAGE else clip(gap, start)
             for gap in self.select(Span(start, end + SETTLING))
+            if not self._follows_fault(gap, after=start + SETTLING)
         )
         return summarize([gap for gap in gaps if gap], () if fault.heal is None else (fault.heal,))
+
+    def _follows_fault(self, gap: Gap, after: int) -> bool:
+        """Return True if a gap began together with one of the faults that came after a time."""
+        first = bisect_right(self._onsets, max(after, _get_start(gap) - SETTLING))
+        return first < bisect_right(self._onsets, _get_start(gap))
 
 
 def _begins_in(gap: Gap, spans: Spans) -> bool:
