@@ -2,11 +2,15 @@
 
     python benchmarks/load.py                            Redis against redis-benchmark, and etcd
     python benchmarks/load.py --baseline OLD/bin/chaos   also compare etcd with another installation of chaos
+    python benchmarks/load.py --cpu OLD/bin/chaos ...    compare the CPU time of an operation
 
 redis-benchmark sends GET and SET to one server without replicas or persistence. chaos runs its default
 cluster of three servers and three Sentinels, records every operation and checks the history. The measurements
 take turns, and each ratio is the median of the ratios of the rounds, so that other work on the machine
 affects both sides alike. Only answered operations of `valid` runs count.
+
+`--cpu` tests Redis with `register` and PostgreSQL with `append`. It measures the process of chaos during the
+middle of the main phase, so it depends less on other work than a rate does.
 """
 
 from __future__ import annotations
@@ -14,13 +18,14 @@ from __future__ import annotations
 import argparse
 import csv
 import json
+import os
 import socket
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -29,6 +34,7 @@ CHAOS = (sys.executable, "-m", "chaos_harness")
 BASELINE_RATE = "100000"
 """A rate that no cluster reaches, for releases without `--rate max`."""
 REQUESTS_PER_SECOND_OF_ROUND = 25_000
+CPU_WORKLOADS = {"redis": "register", "postgres": "append"}
 
 
 def measure_chaos(command: Sequence[str], system: str, seconds: int, *options: str) -> float:
@@ -52,6 +58,28 @@ def measure_chaos(command: Sequence[str], system: str, seconds: int, *options: s
                 for event in map(json.loads, lines)
             )
     return float(answered / ((phases["main_end_ns"] - phases["main_ns"]) / 1e9))
+
+
+def measure_cpu(command: Sequence[str], system: str, seconds: int) -> float:
+    """Run one test and return its operations for each second of CPU time of the harness."""
+    with tempfile.TemporaryDirectory(prefix="chaos-load-") as root:
+        Path(root).chmod(0o755)  # PostgreSQL runs as another user.
+        test = f"test --system {system} --on local --workload {CPU_WORKLOADS[system]} --clients {CLIENTS}"
+        words = [*test.split(), "--rate", "max", "--time-limit", str(seconds), "--out", root]
+        samples = []
+        with subprocess.Popen([*command, *words], stdout=subprocess.DEVNULL) as run:
+            while run.poll() is None:
+                ticks = Path(f"/proc/{run.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+                for history in list(Path(root).glob("*/history.jsonl"))[:1]:
+                    samples.append((history.stat().st_size, sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")))
+                time.sleep(0.05)
+        if run.returncode:
+            raise SystemExit(f"chaos {test} was not valid")
+        events = history.read_bytes()
+    (start, began_s), (end, ended_s) = (
+        next(each for each in samples if each[0] >= share * len(events)) for share in (0.15, 0.85)
+    )
+    return events.count(b"\n", start, end) / 2 / (ended_s - began_s)
 
 
 def measure_redis_benchmark(seconds: int) -> float:
@@ -83,7 +111,9 @@ def wait_until_listening(port: int) -> None:
     raise SystemExit("redis-server did not start")
 
 
-def compare(measurements: dict[str, Callable[[], float]], rounds: int, goal: str) -> None:
+def compare(
+    measurements: Mapping[str, Callable[[], float]], rounds: int, goal: str, unit: str = "second"
+) -> None:
     """Print the rate of each measurement, and its ratio to the first."""
     rates: dict[str, list[float]] = {name: [] for name in measurements}
     for _ in range(rounds):
@@ -91,7 +121,7 @@ def compare(measurements: dict[str, Callable[[], float]], rounds: int, goal: str
             rates[name].append(measure())
     reference = next(iter(rates.values()))
     for name, own in rates.items():
-        line = f"{name:<34}{statistics.median(own):>9,.0f} per second"
+        line = f"{name:<34}{statistics.median(own):>9,.0f} per {unit}"
         if own is not reference:
             ratios = [rate / other for rate, other in zip(own, reference, strict=True)]
             line += (
@@ -104,7 +134,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--only", choices=("redis", "etcd"))
+    parser.add_argument("--only", choices=("redis", "etcd", "postgres"))
+    parser.add_argument("--cpu", nargs="+", metavar="CHAOS", help="the executables of earlier releases")
     parser.add_argument("--baseline", metavar="CHAOS", help="the `chaos` executable of an earlier release")
     parser.add_argument("--seconds", type=int, default=5, help="the length of each run")
     parser.add_argument("--rounds", type=int, default=3)
@@ -112,6 +143,17 @@ def main() -> None:
         "--processes", type=int, default=0, help="also measure with this many client processes"
     )
     given = parser.parse_args()
+    if given.only == ("etcd" if given.cpu else "postgres"):
+        parser.error("--cpu measures redis and postgres, and the other measurements redis and etcd")
+    if given.cpu:
+        commands = {**{each: [each] for each in given.cpu}, "this version": CHAOS}
+        for system in [given.only] if given.only else CPU_WORKLOADS:
+            print(system)
+            runs = {
+                name: partial(measure_cpu, each, system, given.seconds) for name, each in commands.items()
+            }
+            compare(runs, given.rounds, "target 1", "CPU second")
+        return
     for system in [given.only] if given.only else ["redis", "etcd"]:
         measurements: dict[str, Callable[[], float]] = {}
         if system == "redis":

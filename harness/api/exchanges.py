@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable
 from contextvars import ContextVar
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
+
+import msgspec
 
 T = TypeVar("T")
 
 
-class Request(NamedTuple):
+class Request(msgspec.Struct, frozen=True):
     """A request that has no credentials. A run keeps the latest one of each name on each connection."""
 
     name: str

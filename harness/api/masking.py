@@ -10,6 +10,7 @@ repeated with that environment variable set. In any other text it becomes `***`.
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import re
@@ -201,11 +202,16 @@ def mask_secrets_in_text(text: str) -> str:
     return mask_by_pattern(text)
 
 
+@functools.lru_cache(maxsize=256)  # Under load, thousands of operations fail with the same few errors.
+def _mask_patterns(text: str) -> str:
+    return _replace_secrets_in_text(text, lambda secret: MASK)
+
+
 def mask_by_pattern(text: str) -> str:
     """Replace with `***` only the secrets that the surrounding syntax identifies, such as a password in a
     URL.
     """
-    return _replace_secrets_in_text(text, lambda secret: MASK)
+    return (_mask_patterns if len(text) < 1_000 else _mask_patterns.__wrapped__)(text)
 
 
 def mask_secrets_in_config_file(text: str) -> str:

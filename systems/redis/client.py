@@ -41,10 +41,12 @@ class RedisClient(DirectClient):
         super().__init__(servers, host, settings, Routing())
         self._sentinels = cluster.topology.with_role(SENTINEL)
 
+    def _get_primary(self) -> str | None:
+        return self._primary
+
     async def _find_primary(self) -> str:
-        if self._primary is None:
-            self.node = None
-            self._primary = await self._discover_primary()
+        self.node = None
+        self._primary = await self._discover_primary()
         return self._primary
 
     async def _discover_primary(self) -> str:

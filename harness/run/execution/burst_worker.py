@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from ...api.generators import Generator, Wait
+from ...api.generators import Context, Generator, Wait
 from ...api.workload import Client, Completion, Invocation, info
 from .workers import AGAIN, PHASE_ENDED, NextStep, Worker, mark_exception_as_retrieved
 
@@ -96,25 +96,29 @@ class BurstWorker(Worker):
                 return AGAIN
             # If nothing else was recorded, the client may have answered without yielding to other tasks.
             alone = len(events) == position
-            self._complete_operation(
+            context = self._complete_operation(
                 burst, self._convert_result_to_completion(result, None, op), client, generator, start_ns
             )
             if alone and not burst.retire:
                 await asyncio.sleep(0)
+                context = self._make_generator_context(start_ns)
             if burst.retire or self.stopping or self._is_away() or self._was_killed():
                 return AGAIN
-            answer = generator.next(self._make_generator_context(start_ns))
+            answer = generator.next(context)
             if answer is None or isinstance(answer, Wait) or answer.timeout_ms is not None:
                 return answer
             position = self._record_invocation(answer)
-            burst.open, burst.began_ns = (op := answer), self._now_ns()
+            burst.open = op = answer
+            burst.began_ns = events[-1].time if self.recording else self._now_ns()
 
     def _complete_operation(
         self, burst: _Burst, completion: Completion, client: Client, generator: Generator, start_ns: int
-    ) -> None:
+    ) -> Context:
         op = burst.open
         burst.open = None
         assert op is not None
         self._record_completion(client, op, completion)
         burst.retire = completion.type == "info" or completion.retire
-        generator.completed(self._make_generator_context(start_ns), op, completion)
+        context = self._make_generator_context(start_ns)
+        generator.completed(context, op, completion)
+        return context

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -31,7 +31,7 @@ class Exchange(msgspec.Struct, eq=False):
     error: str = ""
 
 
-class Attempt(NamedTuple):
+class Attempt(msgspec.Struct, frozen=True):
     """An operation, with the latest exchanges of its client when it ended."""
 
     client: str
@@ -78,17 +78,17 @@ class AttemptLog:
     def record(
         self, slot: int, opened_ns: int, op: Invocation, done: Completion, invocation: int | None = None
     ) -> None:
-        self._keep_witnesses()
+        if len(self._failures) > len(self.witnesses):
+            self._keep_witnesses()
         client = self._clients[slot]
         exchanges = (*self._ended[client].values(), *self._open[client][:MAX_EXCHANGES])
         attempt = Attempt(client, opened_ns, self._now_ns(), invocation, op, done, exchanges)
         _keep(self.latest, (slot, op.f, str(op.key), done.type, invocation is None), attempt, MAX_ATTEMPTS)
 
     async def _trace(self, request: Request, pending: Awaitable[Any]) -> Any:
-        if (client := CURRENT_HOST.get()) not in self._open:
+        if (waiting := self._open.get(client := CURRENT_HOST.get())) is None:
             return await pending
-        exchange = Exchange(request, self._now_ns())
-        self._open[client].append(exchange)
+        waiting.append(exchange := Exchange(request, self._now_ns()))
         try:
             response = await pending
         except Exception as error:
@@ -99,7 +99,7 @@ class AttemptLog:
             exchange.response = request.summarize(response) if request.summarize else response
             return response
         finally:
-            self._open[client].remove(exchange)
+            waiting.remove(exchange)
             exchange.ended_ns = self._now_ns()
             if exchange.is_answered or exchange.error or exchange.ended_ns - exchange.sent_ns >= OVERDUE_NS:
                 _keep(self._ended[client], (request.name, request.connection), exchange, MAX_EXCHANGES)

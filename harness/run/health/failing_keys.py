@@ -28,6 +28,7 @@ PAUSE_MS = 100.0
 """How long a client waits before it repeats a failed operation."""
 
 Key = str | int
+_KEY_TYPES = (str, int)
 
 
 class FailingKeys:
@@ -44,10 +45,12 @@ class FailingKeys:
 
     def record(self, op: Invocation, done: Completion) -> None:
         group = REPEATABLE.get(op.f)
-        if group == READ and isinstance(op.key, str | int | None):
-            self._reads[op.key] = op
-        if not isinstance(op.key, str | int):
+        if not isinstance(op.key, _KEY_TYPES):
+            if group == READ and op.key is None:
+                self._reads[None] = op
             return
+        if group == READ:
+            self._reads[op.key] = op
         if op.f == "delete":
             # An adapter may report a missing key as an error, which is no fault of the server.
             self._worked.discard(op.key)

@@ -55,6 +55,8 @@ RETRY_S = 5.0
 CLIENT_LIBRARY = "client-library"
 SOME_KEYS = "keys"
 ALL_OPERATIONS = "all-operations"
+RUNNING_NS = 20_000_000
+"""How long an operation may rely on an earlier finding that the nodes are running."""
 MAX_ERROR_LENGTH = 300
 MAX_KEYS_NAMED = 10
 _EXHAUSTED = re.compile(
@@ -121,6 +123,7 @@ class StallMonitor:
         if self._needs == "undeclared" and plan.spec.final == "core":
             self._needs = "majority"
         self.keys = FailingKeys()
+        self._running_until_ns = 0
         self._streaks: dict[str, _Streak] = {}
         self._succeeded_ns: dict[str, int] = {}
         self._read_failed_ns = -1
@@ -154,13 +157,13 @@ class StallMonitor:
             self._read_failed_ns = now_ns
         if done.type == "ok":
             self._succeeded_ns[group] = self._succeeded_ns[OPEN] = now_ns
-            if self._streaks and self._refresh():
+            if self._streaks and self._refresh(now_ns):
                 self._end_streak(group, opened_ns, op)
             return
         # Writes that have never succeeded may be unsupported. Reads may not have been tried before.
-        if not group or (WRITE if group == WRITE else OPEN) not in self._succeeded_ns or not self._refresh():
+        if not group or (WRITE if group == WRITE else OPEN) not in self._succeeded_ns:
             return
-        if group in self.stalled:
+        if not self._refresh(now_ns) or group in self.stalled:
             return
         if group not in self._streaks:
             self._streaks[group] = _Streak(now_ns, FairClock(self._cluster, self._list_present()))
@@ -205,9 +208,9 @@ class StallMonitor:
             summary = f"{self._describe(group, streak)}, but a new client succeeded at once"
             self._report(streak, summary, cause=CLIENT_LIBRARY, blame=Blame.CLIENT)
 
-    def _refresh(self) -> bool:
+    def _refresh(self, operation_ns: int | None = None) -> bool:
         """Forget the streaks if a fault has begun or ended, and return True if clients may expect
-        progress.
+        progress. A call for an operation passes its time.
         """
         self.faults.update()
         if self.faults.changed_ns != self._since_ns:
@@ -217,16 +220,26 @@ class StallMonitor:
             self._is_dead = False
             self._unsettled = None
             self._streaks.clear()
+            self._running_until_ns = 0
         is_due = (
             self._absent is not None
             and (self._needs in ("majority", "undeclared") or not self._absent)
             and (self._needs != "operator" or self._has_recovered or not self._since_ns)
             and not (self.faults.untolerated or self._plan.topology.applications)
-            and all(map(self._cluster.running, self._list_present()))
+            and self._are_nodes_running(operation_ns)
         )
         if not is_due:
             self._streaks.clear()
         return is_due
+
+    def _are_nodes_running(self, operation_ns: int | None) -> bool:
+        """Examine the processes only now and then for operations, because that costs more than a request."""
+        if operation_ns is not None and operation_ns < self._running_until_ns:
+            return True
+        are_running = all(map(self._cluster.running, self._list_present()))
+        is_kept = are_running and operation_ns is not None and not self._simulated
+        self._running_until_ns = (operation_ns or 0) + RUNNING_NS if is_kept else 0
+        return are_running
 
     def _list_present(self) -> list[str]:
         return [node for node in self._cluster.members if node not in (self._absent or ())]

@@ -6,22 +6,22 @@ asyncpg needs prepared statements and binary values, which a compatible server m
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import socket
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
 from typing import Any
 
 import pg8000.native
 
-from ....harness.adapters.single_file.threads import DedicatedThread
+from ....harness.adapters.single_file.threads import call_sync_or_async_function
 from ..sql.database import Database
 from ..values import (
     CODEC_ERRORS,
     report_codec_error,
 )
+from .wire import Wire
 
 CONNECT_S = 5.0
+_ERRORS: tuple[type[Exception], ...] = (pg8000.native.Error, *CODEC_ERRORS)
 ABORTED = ("40001", "40P01", "23")
 """The SQLSTATE of a serialization failure and of a deadlock, and the class of violated constraints."""
 EXPIRED = "expired"
@@ -44,23 +44,24 @@ DRIVER = Database(
 
 class SimpleConnection:
     def __init__(self) -> None:
-        self._thread = DedicatedThread("SQL connection")
-        self._socket = socket.socket()
+        self._wire = Wire()
         self._connection: Any = None
-        # Killing a client cancels its tasks, but resets only the sockets that the event loop has opened.
-        self._lifetime = asyncio.create_task(asyncio.Event().wait())
-        self._lifetime.add_done_callback(lambda _: self.close())
+        self._is_open = True
 
     async def open(self, address: tuple[str, int], **login: str) -> None:
+        def log_in() -> Any:
+            self._wire.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._wire.socket.connect(address)
+            return pg8000.native.Connection(sock=self._wire, ssl_context=False, **login)
+
         try:
             async with asyncio.timeout(CONNECT_S):
-                self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                await self._call(self._socket.connect, address)
-                self._connection = await self._call(
-                    partial(pg8000.native.Connection, sock=self._socket, ssl_context=False, **login)
-                )
-        except BaseException:
+                self._connection = await call_sync_or_async_function(log_in)
+                await self._wire.attach()
+        except BaseException as error:
             self.close()
+            if isinstance(error, _ERRORS):
+                raise self._translate(error, "") from None
             raise
 
     async def begin(self) -> None:
@@ -74,7 +75,17 @@ class SimpleConnection:
         query, *rest = statement.split("?")
         for parameter, text in zip(parameters, rest, strict=True):
             query += pg8000.native.literal(parameter) + text
-        return await self._call(self._connection.run, query, request=query) or ()
+        if not self._is_open:
+            raise QueryError("the connection is closed")
+        try:
+            await self._wire.exchange(query)
+        except BaseException:
+            self.close()  # A late response must not be taken for the next one.
+            raise
+        try:
+            return self._connection.run(query) or ()
+        except _ERRORS as error:
+            raise self._translate(error, query) from None
 
     async def commit(self) -> None:
         await self.execute("COMMIT")
@@ -83,22 +94,15 @@ class SimpleConnection:
         await self.execute("ROLLBACK")
 
     def close(self) -> None:
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(socket.SHUT_RDWR)  # This also ends a call that is waiting.
-        self._socket.close()
-        self._thread.stop()
-        self._lifetime.cancel()
+        self._is_open = False
+        self._wire.close()
 
-    async def _call(self, function: Callable[..., Any], *arguments: Any, request: str = "") -> Any:
-        is_open = self._socket.fileno() >= 0
-        try:
-            return await self._thread.call(function, *arguments)
-        except pg8000.native.DatabaseError as error:
+    def _translate(self, error: Exception, request: str) -> Exception:
+        if isinstance(error, pg8000.native.DatabaseError):
             fields = error.args[0]
-            raise QueryError(" ".join(fields.get("M", "").split()), fields.get("C", "")) from None
-        except (pg8000.native.Error, *CODEC_ERRORS) as error:
-            self.close()  # The rest of this response could be mistaken for the next one.
-            # pg8000 raises its own error if the connection ends, and parses only complete messages.
-            if request and is_open and isinstance(error, CODEC_ERRORS):
-                raise report_codec_error(request, error) from None
-            raise QueryError(f"{type(error).__name__}: {error}") from None
+            return QueryError(" ".join(fields.get("M", "").split()), fields.get("C", ""))
+        self.close()  # The rest of this response could be mistaken for the next one.
+        # pg8000 raises its own error if the connection ends, and parses only complete messages.
+        if request and isinstance(error, CODEC_ERRORS):
+            return report_codec_error(request, error)
+        return QueryError(f"{type(error).__name__}: {error}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Awaitable
 from typing import Any
 
 from msgspec import json
@@ -31,10 +32,10 @@ def require_list(request: str, reply: Any) -> list[Any]:
 
 class Commands(ABC):
     @abstractmethod
-    async def read(self, *words: str | int) -> Any: ...
+    def read(self, *words: str | int) -> Awaitable[Any]: ...
 
     @abstractmethod
-    async def write(self, *words: str | bytes | int) -> Any: ...
+    def write(self, *words: str | bytes | int) -> Awaitable[Any]: ...
 
 
 class KeyValueCommands(Commands):

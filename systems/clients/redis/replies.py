@@ -47,6 +47,8 @@ async def write(connection: RedisConnection, command: Command) -> Any:
 
 def require_acknowledgement(command: Command, reply: Any) -> None:
     """Raise `ConnectionError` unless the reply is OK or a count."""
+    if reply == "OK" or (type(reply) is int and command[0] != "SET"):
+        return
     if command[0] == "SET" and reply == 0:  # Some servers reply with 1 for success.
         raise ConnectionError("SET returned 0")
     expected = "OK|1" if command[0] == "SET" else r"OK|-?\d+"

@@ -118,17 +118,18 @@ class DirectClient(Commands):
                 raise
         return await read(connection)
 
-    async def read(self, *words: str | int) -> Any:
-        return await self.run_read(partial(send, command=words), words[1])
+    # These methods are no coroutines, because each level of them costs time in every operation.
+    def read(self, *words: str | int) -> Awaitable[Any]:
+        return self.run_read(lambda connection: send(connection, words), words[1])
 
-    async def run_read(self, read: Operation, key: object = None) -> Any:
+    def run_read(self, read: Operation, key: object = None) -> Awaitable[Any]:
         """Run an operation that only reads, at a replica too if the settings allow that."""
         if self._reads_anywhere:
-            return await self.run(partial(self._read_copy, read), key, anywhere=True)
-        return await self.run(read, key)
+            return self.run(partial(self._read_copy, read), key, anywhere=True)
+        return self.run(read, key)
 
-    async def write(self, *words: str | bytes | int) -> Any:
-        return await self.run_write(lambda connection: write(connection, words), words[1])
+    def write(self, *words: str | bytes | int) -> Awaitable[Any]:
+        return self.run_write(lambda connection: write(connection, words), words[1])
 
     def run_write(self, operation: Operation, key: object = None) -> Awaitable[Any]:
         """Run an operation that writes, and wait for the number of replicas in `redis.wait`."""
@@ -151,7 +152,7 @@ class DirectClient(Commands):
         """Run an operation on one connection, and again at each node to which it is redirected."""
         self._key = key
         try:
-            node = self.home if anywhere else await self._find_primary()
+            node = self.home if anywhere else self._get_primary() or await self._find_primary()
             is_asking = False
             for _ in range(MAX_REDIRECTS + 1):
                 try:
@@ -163,8 +164,10 @@ class DirectClient(Commands):
                     is_asking = error.is_temporary
                     self._record_shard(node)
                 else:
-                    self._record_shard(node)
-                    self._return_when_due()
+                    if self._routing.node_shards:
+                        self._record_shard(node)
+                    if self._failures:
+                        self._return_when_due()
                     return result
             raise DefiniteFailure(f"more than {MAX_REDIRECTS} redirects")
         except (DefiniteFailure, OSError):
@@ -178,7 +181,7 @@ class DirectClient(Commands):
             self._routing.key_shards[self._key] = shard
 
     def _return_when_due(self) -> None:
-        if self._failures and time.monotonic() - self._failed_at >= AWAY_S:
+        if time.monotonic() - self._failed_at >= AWAY_S:
             self._failures = 0
             self._primary = None
 
@@ -200,12 +203,18 @@ class DirectClient(Commands):
         members = self._cluster.members
         return [members[(self._own + self._failures + turn) % len(members)] for turn in range(len(members))]
 
-    async def _find_primary(self) -> str:
+    def _get_primary(self) -> str | None:
+        """Return the primary of the last operation, unless it is time to check the roles."""
+        is_due = self._look_at is not None and time.monotonic() >= self._look_at
+        return self._primary if self._is_connected() and not is_due else None
+
+    def _is_connected(self) -> bool:
         # A server that has closed the connection may have become a replica.
-        if self._primary is not None and self._connections[self._primary].is_open:
-            is_due = self._look_at is not None and time.monotonic() >= self._look_at
-            if not (is_due and await self._is_home_promoted()):
-                return self._primary
+        return self._primary is not None and self._connections[self._primary].is_open
+
+    async def _find_primary(self) -> str:
+        if self._primary is not None and self._is_connected() and not await self._is_home_promoted():
+            return self._primary
         for node in self._list_nodes():
             try:
                 if not await self._is_replica(self._use(node)):

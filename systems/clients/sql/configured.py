@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 from .database import Connection, Database
@@ -37,48 +37,58 @@ class ConfiguredConnection:
         self._connection = connection
         self._driver = driver
         level = format_level(config[ISOLATION.name])
-        self._begin = config[BEGIN.name].replace("{level}", level).split(";")
+        statements = config[BEGIN.name].replace("{level}", level).split(";")
+        self._begin = [each.strip() for each in statements if each.strip()]
         self._abort_error = config[ABORT_ERROR.name]
         self._needs_rollback = False
 
     async def begin(self) -> None:
         self._needs_rollback = True
-        for statement in filter(None, map(str.strip, self._begin)):
+        for statement in self._begin:
             await self.execute(statement)
 
     async def execute(self, statement: str, *parameters: str) -> int:
-        with self._translate_errors(statement):
+        try:
             return await self._connection.execute(statement, *parameters)
+        except self._driver.errors as cause:
+            raise self._translate(cause, statement) from None
 
     async def fetch(self, statement: str, *parameters: str) -> Sequence[Sequence[Any]]:
-        with self._translate_errors(statement):
+        try:
             rows = await self._connection.fetch(statement, *parameters)
+        except self._driver.errors as cause:
+            raise self._translate(cause, statement) from None
         # Some servers describe every column as binary.
         return [
             [v.decode(errors="surrogateescape") if isinstance(v, bytes) else v for v in row] for row in rows
         ]
 
     async def commit(self) -> None:
-        with self._translate_errors("COMMIT"):
+        try:
             await self._connection.commit()
+        except self._driver.errors as cause:
+            raise self._translate(cause, "COMMIT") from None
         self._needs_rollback = False
 
     async def rollback(self) -> None:
         if self._needs_rollback:  # Some servers reject ROLLBACK outside a transaction.
-            with self._translate_errors("ROLLBACK"):
+            try:
                 await self._connection.rollback()
+            except self._driver.errors as cause:
+                raise self._translate(cause, "ROLLBACK") from None
             self._needs_rollback = False
 
     def close(self) -> None:
         self._connection.close()
 
-    @contextlib.contextmanager
-    def _translate_errors(self, statement: str) -> Iterator[None]:
-        try:
-            yield
-        except self._driver.errors as cause:
-            error = SqlError(f"`{textwrap.shorten(statement, QUOTED_CHARACTERS)}`: {cause}")
-            error.is_abort = self._driver.is_aborted(cause) or bool(
-                self._abort_error and self._abort_error in str(cause)
-            )
-            raise error from None
+    def _translate(self, cause: Exception, statement: str) -> SqlError:
+        error = SqlError(f"`{_shorten(statement)}`: {cause}")
+        error.is_abort = self._driver.is_aborted(cause) or bool(
+            self._abort_error and self._abort_error in str(cause)
+        )
+        return error
+
+
+@lru_cache(maxsize=256)
+def _shorten(statement: str) -> str:
+    return textwrap.shorten(statement, QUOTED_CHARACTERS)
