@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping
+from itertools import pairwise
 from typing import Any
 
 from msgspec.structs import replace
@@ -73,6 +74,16 @@ def draw_promotion_trial(aim: Aim, time_limit_ms: int) -> list[Fault]:
         ),
         promote,
     ]
+
+
+def wait_for_former_primary(schedule: Schedule) -> Schedule:
+    """Make the fault after each promotion wait until the old primary has rejoined, which may take long."""
+    healthy = Condition("healthy", otherwise="continue")
+    later = (
+        replace(fault, start_when=healthy) if previous.kind == PROMOTE else fault
+        for previous, fault in pairwise(schedule.faults)
+    )
+    return Schedule((*schedule.faults[:1], *later))
 
 
 def _draw_failover_faults(aim: Aim) -> list[Fault]:

@@ -31,7 +31,7 @@ from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim, Script
 from .cuts import make_network_partition_fault
-from .failover import draw_promotion_trial, needs_promotion
+from .failover import draw_promotion_trial, needs_promotion, wait_for_former_primary
 from .flapping import draw_flapping_split, suits_flapping
 from .rhythm import choose_weighted_random_value, schedule_episodes
 
@@ -67,7 +67,7 @@ class Partition(Nemesis):
             )
         )
         opening = [draw_flapping_split(aim)] if config.get(FLAPPING.name) and suits_flapping(aim) else []
-        if needs_promotion(aim) and config.get(FAILOVER.name, True):
+        if promotes := needs_promotion(aim) and config.get(FAILOVER.name, True):
             opening = [draw_promotion_trial(aim, time_limit_ms)]
         draw = partial(
             schedule_episodes,
@@ -82,6 +82,8 @@ class Partition(Nemesis):
         is_forced = config.get(FAILOVER.name, is_promised)
         needs_failover = is_forced and aim.has_multiple_data_nodes and not opening
         schedule = draw()
+        if promotes:
+            return wait_for_former_primary(schedule)
         faults = schedule.faults
         if config.get(FAILOVER_TIMEOUT.name):
             # The first fault measures the failover. Only a leader that keeps its clients has writes to lose.

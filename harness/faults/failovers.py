@@ -24,6 +24,8 @@ HOLDS = ("failover", "writes-elsewhere")
 """The conditions that hold a fault until a failover."""
 SERVING_S = 2.0
 """How long a fault outlasts a takeover at most, so that clients reach the successor in the meantime."""
+RESUME_S = 4.0
+"""How long after a takeover writes must still fail for the shard to count as unwritable."""
 LATER_LIMIT_FACTOR = 2
 """A later fault waits for at most this multiple of the slowest failover after a fault of its kind."""
 
@@ -45,7 +47,9 @@ class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Unwritable(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A shard whose writes all failed for the last `seconds` before a held fault at its leader ended."""
+    """A shard whose writes all failed for the last `seconds` before a fault at its leader ended, although a
+    node had taken over, or the fault had waited in vain for that.
+    """
 
     fault: int
     leader: str
@@ -85,6 +89,8 @@ class _Strike:
     limit_s: float | None = None
     """Set once the fault waits for a failover."""
     takeover: Takeover | None = None
+    taken_s: float = 0.0
+    """How long after its start the takeover came."""
     unwritable: Unwritable | None = None
 
     @property
@@ -175,11 +181,13 @@ class FailoverMeter:
             return
         writes = strike.writes
         if taken := strike.takeover:
-            taken_s = strike.began_ns / 1e9 + taken.seconds
+            taken_s = strike.began_ns / 1e9 + strike.taken_s
             strike.is_unfenced |= self._is_leader_writing(writes) and (writes.at_leader_s or 0) > taken_s
             strike.takeover = msgspec.structs.replace(taken, is_unfenced=strike.is_unfenced)
         seconds = round(self._cluster.now_ns() / 1e9 - writes.acknowledged_s, 3)
-        if strike.limit_s is not None and writes.is_failing and seconds > SERVING_S:
+        # A fault that the time limit ends before the failover shows nothing about the shard.
+        is_overdue = strike.seconds >= strike.taken_s + RESUME_S if taken else strike.has_timed_out
+        if is_overdue and writes.is_failing and seconds > SERVING_S:
             leader = next(iter(strike.leaders.values()))
             strike.unwritable = Unwritable(position, leader, seconds, writes.shard, writes.error)
 
@@ -196,7 +204,7 @@ class FailoverMeter:
         if taken := strike.takeover:
             serving_s = min(taken.seconds, SERVING_S)
             if condition.condition == "failover" or not (strike.is_complete and strike.writes.is_tried):
-                return strike.seconds >= taken.seconds + serving_s
+                return strike.seconds >= strike.taken_s + serving_s
             span = strike.writes.elsewhere
             return span is not None and span[1] - span[0] >= serving_s
         measured = [each.seconds for each in self._list_takeovers() if each.kind == strike.kind]
@@ -257,6 +265,7 @@ class FailoverMeter:
         strike.takeover = Takeover(
             position, strike.kind, leader, successor, seconds, is_promoted, strike.cut_s
         )
+        strike.taken_s = strike.seconds
         strike.writes.forget_elsewhere()
         self._has_changed = True
         self.is_slow |= strike.limit_s is not None

@@ -69,4 +69,6 @@ def test_adapter_with_promote_gets_one_trial(tmp_path, nemesis):
     assert (kill.kind, acknowledges.condition) == ("kill", "writes")
     assert 10_000 < acknowledges.timeout_ms < 30_000 - kill.at_ms - kill.duration_ms
     promotions = [each for each in faults if each.kind == "promote"]
-    assert len(promotions) == sum("healthy" in list_conditions(each) for each in faults) > 0
+    waits = [each.otherwise for fault in faults for each in fault.conditions if each.condition == "healthy"]
+    assert len(promotions) == waits.count("stop") > 0
+    assert nemesis != "partition" or waits == ["stop", "continue"]

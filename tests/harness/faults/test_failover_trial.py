@@ -17,7 +17,7 @@ ELSEWHERE = Condition("writes-elsewhere", otherwise="continue")
 CUT = replace(fault("partition", "leader(x)", 1_000, 4_000), end_when=ELSEWHERE)
 
 
-def play(faults, outcomes, *, elected_s=None, system=None, shards=(), roles=()):
+def play(faults, outcomes, *, elected_s=None, system=None, shards=(), roles=(), until_s=100):
     """Return how long each fault lasted, and the failovers. Twice a second, a client completes each write of
     `outcomes(seconds)`, which are given as (type, node) or (type, node, shard).
     """
@@ -26,7 +26,7 @@ def play(faults, outcomes, *, elected_s=None, system=None, shards=(), roles=()):
     scene.view.shards = shards
 
     async def write(scene):
-        for tick in range(200):
+        for tick in range(2 * until_s):
             if tick / 2 == elected_s:
                 scene.view.leader = ("n2",)
             for role in (role for at_s, role in roles if at_s == tick / 2):
@@ -88,6 +88,12 @@ def test_writes_to_another_shard_do_not_hide_an_unwritable_one():
         "n2: NO",
     )
     assert "shard x stayed unwritable for 54.0 s, until n1 returned" in describe_failovers(seen)
+
+
+@pytest.mark.parametrize(("until_s", "count"), [(15, 0), (22, 0), (30, 1)])
+def test_run_that_ends_during_the_failover_does_not_call_the_shard_unwritable(until_s, count):
+    _, seen = play([CUT], lambda at: [("fail", "n2")], elected_s=20, until_s=until_s)
+    assert len(seen.unwritable) == count
 
 
 @pytest.mark.parametrize(("before", "times"), [("replica", [19]), ("follower", [])])
