@@ -6,7 +6,9 @@ import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from ..harness.api.errors import UserError
 from ..harness.api.formatting import format_count, shorten_path
+from ..harness.campaign.ci.suite import OWN_FILE, find_suite_file
 from ..harness.campaign.explore.cells import Cell
 from ..harness.campaign.explore.search import WrittenSuite
 from ..harness.campaign.explore.triggers import format_flags
@@ -67,12 +69,11 @@ def describe_suite(suite: WrittenSuite) -> str:
 def format_adoption(suite: WrittenSuite) -> str:
     """Return the command that makes a suite the project's own, and replaces no other."""
     path = shlex.quote(shorten_path(suite.path))
-    has_own = Path("chaos.toml").exists()
-    return (
-        f"chaos ci {path}  # then copy its tests to chaos.toml"
-        if has_own
-        else f"cp {path} chaos.toml && chaos ci"
-    )
+    try:
+        own = find_suite_file(None, Path())
+    except UserError:
+        return f"cp {path} {OWN_FILE} && chaos ci"
+    return f"chaos ci {path}  # then copy its tests to {own}"
 
 
 def format_suite(suite: WrittenSuite) -> str:

@@ -1,6 +1,7 @@
 """The suite that the search of an adapter writes, for servers that are modelled by their bugs."""
 
 import tomllib
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -10,18 +11,20 @@ from msgspec.structs import replace
 from chaos_harness.harness.api.results import Anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci.suite import load_suite
+from chaos_harness.harness.campaign.crash_states.results import StateSearch
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.explore.cells import Cell
 from chaos_harness.harness.campaign.explore.omissions import Request, Row, draft_suite
 from chaos_harness.harness.campaign.explore.pairs import Scope
-from chaos_harness.harness.campaign.explore.search import Exploration
+from chaos_harness.harness.campaign.explore.search import Exploration, WrittenSuite
 from chaos_harness.harness.campaign.explore.steps import Step, describe_steps
 from chaos_harness.harness.campaign.explore.suite_file import write_suite
 from chaos_harness.harness.campaign.explore.suite_survey import SuiteSurvey
 from chaos_harness.harness.campaign.runs import group_anomalies_by_name
+from chaos_harness.harness.cli.crash_states import search_states_beside
 from chaos_harness.harness.cli.exploration import report_exploration
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.reports.survey import build_table, describe_suite
+from chaos_harness.reports.survey import build_table, describe_suite, format_adoption
 
 FAULTS = ("none", "kill", "partition", "lost-responses", "pause", "stop", "power")
 CHOICES = ({}, {"option": 0}, {"option": 0, "guarantee": "weak"})
@@ -208,6 +211,28 @@ def test_unfinished_suite_says_so_and_holds_no_secret(tmp_path):
     assert "made-up-4711" not in text
     assert "0 passed with two seeds" in describe_suite(exploration.suite)
     assert not exploration.is_conclusive
+
+
+@pytest.mark.parametrize("own", ["", "chaos.toml", "pyproject.toml"])
+def test_adoption_neither_replaces_nor_hides_the_suite_of_the_project(tmp_path, monkeypatch, own):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / (own or "other")).write_text("[tool.chaos]")
+    suite = WrittenSuite(path="a b.toml", tests=1, confirmed=1, omissions=[], is_settled=True, causes={})
+    assert format_adoption(suite).startswith("chaos ci 'a b.toml'" if own else "cp 'a b.toml' chaos.toml")
+
+
+def test_crash_states_wait_until_they_are_due():
+    events = []
+    states = SimpleNamespace(run=lambda _: events.append("states") or StateSearch(), interrupt=lambda: None)
+
+    def search():
+        events.append("short runs")
+        return Exploration()
+
+    assert search_states_beside(states, search, None, lambda: False).crash_states is None
+    events.clear()
+    assert search_states_beside(states, search, None, lambda: bool(events)).crash_states is not None
+    assert events == ["short runs", "states"]
 
 
 def test_fault_of_a_short_run_counts_as_tried():

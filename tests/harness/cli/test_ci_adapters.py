@@ -102,7 +102,10 @@ def test_accepted_loss_at_a_power_failure_does_not_hide_one_at_a_kill(gate, tmp_
 
 @pytest.mark.real
 @pytest.mark.campaign
-def test_accepted_torn_log_of_redis_does_not_hide_a_loss(gate):
+def test_accepted_torn_log_of_redis_does_not_hide_a_loss(gate, monkeypatch):
+    # The whole table would need more than this budget.
+    monkeypatch.setattr(survey, "MAIN_WORKLOADS", ("write-once",))
+    monkeypatch.setattr(survey, "list_runs", list_runs)
     accept = read_list(gate(f"{REDIS} always", 'explore = "1m"', 'accept = ["wrong-data:torn-write"]'))
     done = gate(f"{REDIS} always", 'explore = "1m"', accept)
     assert done.exit_code == 0, done.output
