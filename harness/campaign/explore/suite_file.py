@@ -46,7 +46,7 @@ def write_suite(survey: SuiteSurvey, path: Path) -> WrittenSuite:
         write_atomically(path, "\n".join(parts).encode(errors="replace"))
     except OSError as error:
         raise UserError(f"cannot write {path}: {error.strerror}: choose another --out") from None
-    failed = (each for each in survey.records if each.has_failed)
+    failed = (each for each in survey.list_judged() if each.has_failed)
     # The contract checks come after the workload, so they explain no other failure.
     avoiding = [each for each in draft.omissions if FINAL_CONTRACT.name not in each.settings]
     causes = ((each, find_omission(avoiding, each)) for each in failed)

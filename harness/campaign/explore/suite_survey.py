@@ -40,7 +40,7 @@ class SuiteSurvey(Survey):
         """Return the suite that follows from the runs so far."""
         avoided = self._omitted.union(*map(self._widen_trigger, self._triggers))
         rows = {name: Row(list(row), self._list_choices(name, avoided)) for name, row in self._specs.items()}
-        draft = draft_suite(rows, self._list_runs())
+        draft = draft_suite(rows, self.list_judged())
         draft.omissions[:0] = self._list_turned_off(draft)
         return draft
 
@@ -79,9 +79,12 @@ class SuiteSurvey(Survey):
         return [first, *([plain] if plain != first else []), *weaker]
 
     def _list_turned_off(self, draft: Draft) -> Iterator[Omission]:
+        unexplained = {name for each in draft.settings.values() for name in each}
         for workload in self._triggers:
-            used = {name for each in draft.settings.values() for name in each}
-            if settings := {name: x for name, x in self._widen_trigger(workload).items() if name in used}:
+            if settings := {
+                name: x for name, x in self._widen_trigger(workload).items() if name in unexplained
+            }:
+                unexplained -= settings.keys()
                 yield Omission(self.cells[workload, CALM], workload, settings=settings)
         if cell := self._find_broken_contract():
             yield Omission(cell, cell.workload, settings={FINAL_CONTRACT.name: False})
@@ -89,7 +92,7 @@ class SuiteSurvey(Survey):
     def _find_broken_contract(self) -> Cell | None:
         return next((each for each in self.records if each.failed_checks and self._may_skip_checks), None)
 
-    def _list_runs(self) -> list[Cell]:
+    def list_judged(self) -> list[Cell]:
         """Return the finished runs, as if they had made no contract checks."""
         if not self._find_broken_contract():
             return self.records
@@ -106,7 +109,7 @@ class SuiteSurvey(Survey):
         table = [each for each in ready if each.cell.has_faults]
         # Narrowing down a workload's own options changes nothing in the suite.
         idle = [each for each in ready if each.cell.is_trial and self._has_own_trigger(each.cell.workload)]
-        runs = self._list_runs()
+        runs = self.list_judged()
         failures = (each for each in runs if each.has_failed and each.has_faults)
         controls = [request for each in failures if (request := request_control(each, runs))]
         order: list[Job | Request] = [

@@ -239,11 +239,12 @@ class Survey:
             if cell.unrecovered:
                 exploration.unrecovered = exploration.unrecovered or (cell.reason, cell.folder)
 
-    def _list_runs(self) -> list[Cell]:
+    def list_judged(self) -> list[Cell]:
+        """Return the finished runs that decide the blame."""
         return self.records
 
     def _add_control(self, cell: Cell) -> Cell:
-        control = find_control(cell, self._list_runs()) if cell.has_failed and cell.has_faults else None
+        control = find_control(cell, self.list_judged()) if cell.has_failed and cell.has_faults else None
         return replace(cell, control="passed" if control.has_passed else "failed") if control else cell
 
 

@@ -147,7 +147,7 @@ def search(tmp_path, adapter, find, *, runs=200, **fields):
 def test_suite_and_summary_of_a_broker_with_several_bugs(tmp_path, capsys):
     def find(workload, fault, config):
         return [
-            *["impossible-reply"] * (workload == "produce" and config["final.contract"]),
+            *["impossible-reply"] * (workload == "group" and config["final.contract"]),
             *["aborted-read"] * (config.get("txn.abort.probability", 0) > 0),
             *["consumer-stuck"] * (workload == "group" and fault in ("pause", "lost-responses")),
             *["lost-write", "offset-regression"] * (fault in ("kill", "power")),
