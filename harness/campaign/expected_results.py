@@ -43,7 +43,9 @@ def describe_expectation(
     findings = sorted(list_findings(summary.runs), key=lambda each: each.name)
     missing, surplus = comparison.missing, comparison.unexpected
     if not missing and not surplus:
-        return f"expected and found: {expectation.describe_found(findings)}"
+        found = f"expected and found: {expectation.describe_found(findings)}"
+        doubt = decision.get_reason("unproven", "unrecovered")
+        return f"{found}, but {doubt}" if doubt else found
     parts = [f"expected but not found: {', '.join(sorted(missing))}"] if missing else []
     if surplus:
         parts.append(f"found but not expected: {', '.join(surplus)}")

@@ -287,12 +287,12 @@ def _print_decision(
     decision: Decision, summary: Summary, expect: tuple[str, ...], as_json: bool, *, is_explained: bool
 ) -> None:
     """Print the comparison with `--expect`, and the reason for `unknown` unless that `is_explained`."""
-    sentence = describe_expectation(summary, expect)
-    if sentence is not None and not as_json:
+    sentence = None if as_json else describe_expectation(summary, expect)
+    if sentence is not None:
         click.echo(sentence)
     is_in_json = as_json and summary.verdict is Verdict.UNKNOWN
     if decision.verdict is Verdict.UNKNOWN and not (
-        is_explained or is_in_json or decision.reason == sentence
+        is_explained or is_in_json or decision.reason in (sentence or "")
     ):
         click.echo(f"unknown: {decision.reason}", err=as_json)
 
