@@ -18,6 +18,7 @@ from ..campaign.engine import Engine
 from ..campaign.probe import Probe, can_probe, fit_series
 from ..campaign.search_decision import decide_search
 from ..run.planning.config_parsing import parse_duration_ms
+from ..run.planning.overtime import OVERTIME
 from .exploration import write_reports
 from .explore import BRANCHING_DEFAULTS, SearchRequest, run_search
 from .series_options import SeriesOptions
@@ -34,11 +35,12 @@ def fit_tests(tests: Iterable[Test], engine: Engine) -> Iterator[Test]:
             continue
         # Each probe starts a cluster, so the tests that differ only in their faults share one.
         spec = test.to_run_spec()
+        spec = replace(spec, settings={k: v for k, v in spec.settings.items() if k != OVERTIME.name})
         key = msgspec.json.encode(replace(spec, nemesis="none", schedule=None, seed=0, time_limit_ms=0))
         probe = probes[key] = probes.get(key) or fit_series(spec)
         for choice in probe.choices:
             click.echo(f"test '{test.name}': {choice}", err=True)
-        yield replace(test, settings=probe.spec.settings)
+        yield replace(test, settings=test.settings | probe.spec.settings)
 
 
 class ServerSearch(SuiteEntry):
