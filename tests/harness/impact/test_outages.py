@@ -266,3 +266,15 @@ def test_outage_is_not_blamed_on_the_rate():
     )
     assert measure_achieved_operation_rate(history, 10, 0, ns(END)).missed
     assert not measure_achieved_operation_rate(history, 10, 0, ns(END), outage_s=27).missed
+
+
+@pytest.mark.parametrize(("end", "is_partial"), [(12, True), (18, False)])
+def test_brief_outage_of_the_other_shards_leaves_a_long_one_partial(end, is_partial):
+    probing = probe(lambda now, unit: down(10, 19 if unit == "a" else end)(now, unit), units="ab")
+    assert [period.partial for period in measure(probing).writes.periods] == [is_partial]
+
+
+@pytest.mark.parametrize(("second", "seconds"), [(14.8, [0, 4]), (12, [4, 4])])
+def test_outage_that_begins_with_a_later_fault_belongs_to_that(second, seconds):
+    impact = measure(probe(down(15, 19)), build(faults=((10, 16), (second, 20))))
+    assert [fault.writes.longest_s for fault in impact.faults] == seconds
