@@ -33,6 +33,7 @@ STUDIES = (
 )  # fmt: skip
 JAVA_ROWS = {"broker-crash": ("killed",), "acks": ("acks=all",), "consumer-crash": ("eager", "cooperative")}
 MAX_LOAD = 6
+CASSANDRA_START_MS = 30_000
 
 
 def list_rows(studies: list[str]) -> Iterator[tuple[str, str, str]]:
@@ -55,7 +56,9 @@ def build_spec(study: str, name: str, client: str) -> Spec:
         for command in BUILDS["java"]:
             subprocess.run(command, shell=True, check=True, cwd=ROOT)
     # The probes always use the bundled client. Without them, the outage is that of the workload's requests.
-    settings |= {"probes": False} | ({"produce.partitions": 1} if spec.workload == "produce" else {})
+    settings = {**settings, "probe.interval.ms": 0}
+    if spec.workload == "produce":
+        settings["produce.partitions"] = 1
     driver = CLIENTS["java"][1].replace(BUILD, str(ROOT / BUILD))
     return msgspec.structs.replace(spec, driver=driver, settings=settings, concurrency=spec.concurrency or 2)
 
@@ -66,6 +69,7 @@ def _move_to_cassandra(spec: Spec) -> Spec:
     return msgspec.structs.replace(
         spec,
         system="cassandra",
+        time_limit_ms=spec.time_limit_ms + CASSANDRA_START_MS,
         backend="local",
         schedule=msgspec.structs.replace(spec.schedule, faults=faults),
         settings={
@@ -97,7 +101,7 @@ def measure(study: str, row: str, client: str, out: Path) -> bool:
         f"{study}, {row}, {client} client, load {load}: {result.verdict} ({result.reason}); {shown}",
         flush=True,
     )
-    if load > MAX_LOAD or result.verdict == "unknown" or not figures:
+    if load > MAX_LOAD or result.verdict == "unknown" or figures.keys() <= {LOST}:
         return False
     with MANUAL["REAL"].open("ab") as file:
         file.write(msgspec.json.encode(MANUAL["RealRun"](study, row, client, load, figures)) + b"\n")

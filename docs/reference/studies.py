@@ -38,8 +38,10 @@ network and disk. A configuration that showed no anomaly here may
 COMPARISON = """\
 ## The same studies on real servers
 
-`make studies-real` runs each row once on Apache Kafka 4.4.0 or Cassandra 5.0.9, on one machine (two Xeon
-cores, at a mean load of at most 6). Kafka has a separate controller, as the model has."""
+`make studies-real` runs each row of the studies with an outage once on Apache Kafka 4.4.0 or Cassandra 5.0.9,
+on one machine (two Xeon cores). Kafka has a separate controller, as the model has. A real node needs seconds
+to start, which lengthens an outage that lasts until it returns. Only runs at a mean load of at most 6 count,
+and a row that is missing here has had no such run."""
 
 DEFAULTS = """\
 ## The real defaults
@@ -94,7 +96,7 @@ def render_comparison(measured: dict[str, list[Cell]]) -> str:
                 if any(name in side for side in sides[1:]):
                     texts = [_format_median(side[name]) if name in side else "" for side in sides]
                     table.append([f"`{study}`: {cell.row}", name.removeprefix("longest "), *texts])
-    return format_table(table)
+    return format_table(table) if real else "No row has been measured yet."
 
 
 def _format_median(figure: Figure) -> str:
