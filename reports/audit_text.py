@@ -256,7 +256,8 @@ def list_side_effect_blocks(result: AuditResult) -> list[Block]:
     return [
         Block(f"{text[0].upper()}{text[1:].rpartition(', because')[0]}", advice)
         for effect in result.side_effects
-        if (advice := read_side_effect_advice(effect)).safe_steps and not describe_inline(advice)
+        if (advice := read_side_effect_advice(effect)).safe_steps
+        if "stopped" in effect.harms or not describe_inline(advice)
         if (text := describe_side_effect(effect))
     ]
 

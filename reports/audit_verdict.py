@@ -166,16 +166,23 @@ def _join_changes(
 
 def describe_side_effect(effect: SideEffect) -> str:
     """Return a clause with the harms, their cause if a run shows it, and their remedy if it is short."""
-    kinds = " and ".join(EFFECTS[harm] for harm in effect.harms if harm != "resurrected")
+    kinds = " and ".join(EFFECTS[harm] for harm in effect.harms if harm in ("duplicated", "reordered"))
     harms = [EFFECTS["resurrected"]] * ("resurrected" in effect.harms) + [f"data is {kinds}"] * bool(kinds)
     failures = effect.failures
     under = (
         ", ".join(failures) if len(failures) <= 3 else f"{failures[0]} and {len(failures) - 1} more scenarios"
     )
     advice = read_side_effect_advice(effect)
+    if is_outage := "stopped" in effect.harms:
+        harms = [f"writes to {name_topics(effect.topics)} stop" if effect.topics else "writes stop"]
     found = f"{' and '.join(harms)} under {under}"
     if not advice.cause:
         return f"{found} ({'; '.join(advice.evidence)}), and the run does not show why"
+    if is_outage and advice.goal:
+        tested = "verified" if effect.verified else "not verified"
+        return (
+            f"{found}, because {advice.cause}; to keep writing, {advice.goal} ({tested}), and {FOLLOW_STEPS}"
+        )
     remedy = _describe_remedy(advice)
     if effect.verified and remedy != FOLLOW_STEPS:
         remedy += " (verified in simulation)"

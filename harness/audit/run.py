@@ -36,7 +36,7 @@ from .experiments.flaw_checks import FlawFindings, FlawResult, check_flaws, judg
 from .experiments.limits import LimitResult, merge_limits
 from .experiments.needs import check_needs, split_needs
 from .experiments.runner import AuditProgress, Runner
-from .experiments.side_effects import SideEffect, explain_side_effects
+from .experiments.side_effects import SideEffect, explain_outage, explain_side_effects
 from .experiments.subject import Subject
 from .experiments.table import Row, run_scenarios
 from .kafka.config import Configuration
@@ -190,12 +190,12 @@ class Audit:
                     required[place] = next((fix for fix in found if fix.required and fix.rows), None)
                     # A change to a client or to the cluster is the same for every group of topics.
                     fixes += [fix for fix in found if not any(_is_same(fix, other) for other in fixes)]
-            effects = self._explain(assessments[0], runner, seeds)
+            effects = self._explain(assessments, required, runner, seeds)
         except KeyboardInterrupt:
             runner.is_stopped = True
             assessments, topics = self._assess_all(runner, seeds)
             known = self._check_flaws(runner, seeds)
-            effects = self._explain(assessments[0], runner, seeds)
+            effects = self._explain(assessments, required, runner, seeds)
         runner.lift_budget()  # The few runs that trace a cause belong to the verdict.
         rows = assessments[0].rows
         flaws = mark_shown(known.flaws, effects)
@@ -287,9 +287,25 @@ class Audit:
         verify = self._request.fixes
         return check_flaws(runner, self._flaws, self._chosen, self._tolerated_flaws, seeds, verify=verify)
 
-    def _explain(self, assessment: Assessment, runner: Runner, seeds: int) -> tuple[SideEffect, ...]:
-        rows = () if assessment.unresolved else assessment.rows
-        return explain_side_effects(self.subject, runner, rows, seeds, verify=self._request.fixes)
+    def _explain(
+        self, assessments: list[Assessment], required: list[Fix | None], runner: Runner, seeds: int
+    ) -> tuple[SideEffect, ...]:
+        verify = self._request.fixes
+        tables = [[] if each.unresolved else each.rows for each in assessments]
+        # The group with the weakest settings is the least likely to stop its writes.
+        outages = (
+            explain_outage(
+                subject,
+                runner,
+                [row for row in rows if row.failure in self._tolerated],
+                fix,
+                seeds,
+                verify=verify,
+            )
+            for subject, rows, fix in zip([self.subject, *self._others], tables, required, strict=True)
+        )
+        others = explain_side_effects(self.subject, runner, tables[0], seeds, verify=verify)
+        return (*filter(None, outages), *others)
 
     def _find_fixes(self, subject: Subject, assessment: Assessment, runner: Runner, seeds: int) -> list[Fix]:
         # A risk that no setting removes has advice of its own, and must not hide the fix for another loss.

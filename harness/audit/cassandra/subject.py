@@ -199,8 +199,19 @@ class CassandraSubject(Subject):
         return {key: value for key, value, applies in candidates if applies}
 
     def list_alternatives(self, change: Change) -> list[Change]:
-        current = self._apply(change)[1].replicas[0]
-        return [{REPLICATION: str(each)} for each in SPARING_REPLICAS if each > current]
+        configuration, cluster = self._apply(change)
+        more = [{REPLICATION: str(each)} for each in SPARING_REPLICAS if each > cluster.replicas[0]]
+        if configuration.write_consistency == "ALL":
+            return [{WRITES: "QUORUM", **each} for each in ({}, *more)]
+        return more
+
+    def explain_outage(self) -> str:
+        cluster, level = self._cluster, self.configuration.write_consistency
+        is_local = level in ("LOCAL_QUORUM", "EACH_QUORUM") and cluster.replicas[0] < USUAL_REPLICAS
+        if not is_local and cluster.count_needed("write.quorum") < cluster.size:
+            return ""
+        layout = "".join(f", with {name}={value}" for name, value in self._get_values([REPLICATION]).items())
+        return f"{WRITES}={level} needs every replica{layout}"
 
     def list_weak_settings(self, failures: Collection[str]) -> dict[str, str] | None:
         names = [name for name in self.list_edits() if self._can_matter(name, failures)]

@@ -15,8 +15,8 @@ from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 
 Harm = Literal["lost", "resurrected", "duplicated", "reordered", "stale", "stopped"]
-"""`resurrected` is deleted data that comes back. Only a limit can leave data `stale` or a client
-`stopped`.
+"""`resurrected` is deleted data that comes back. Only a limit can leave data `stale`. A limit or a failure
+can leave a client `stopped`.
 """
 LOSSES: tuple[Harm, ...] = ("lost", "resurrected")
 """The harms that undo an acknowledged write, which a delete is too."""

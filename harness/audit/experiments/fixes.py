@@ -154,14 +154,18 @@ class FixSearch:
         if not (fix.required and fix.advice and stops):
             return fix
         guarded = [row.failure for row in fix.rows if row.failure in tolerated and not row.loses_data]
-        candidates = ({**fix.change, **each} for each in self._subject.list_alternatives(fix.change))
-        other = next(filter(None, (self._try_alternative(each, guarded, stops) for each in candidates)), None)
+        other = self.find_alternative(fix.change, guarded, stops)
         advice = None
         if other and other.advice:
             goal = other.advice.goal or f"set {format_settings_change(other.change)}"
             advice = msgspec.structs.replace(other.advice, goal=f"{goal}, so that writes continue")
         advice = msgspec.structs.replace(fix.advice, alternative=advice)
         return msgspec.structs.replace(fix, stops=stops, alternative=other, advice=advice)
+
+    def find_alternative(self, change: Change, guarded: Sequence[str], stops: Sequence[str]) -> Fix | None:
+        """Extend a change so that writes continue during `stops`, and nothing is lost under `guarded`."""
+        candidates = ({**change, **each} for each in self._subject.list_alternatives(change))
+        return next(filter(None, (self._try_alternative(each, guarded, stops) for each in candidates)), None)
 
     def _try_alternative(self, base: Change, guarded: Sequence[str], stops: Sequence[str]) -> Fix | None:
         """Return the smallest fix that includes `base`, unless it stops writes too."""
@@ -175,7 +179,10 @@ class FixSearch:
             rows = run_scenarios(self._runner, failures, self._seeds)
             if all(
                 row.conclusively_shows_no_data_loss
-                and (_keeps_writing(row) or not _keeps_writing(self._rows[row.failure]))
+                and (
+                    _keeps_writing(row)
+                    or not (row.failure in stops or _keeps_writing(self._rows[row.failure]))
+                )
                 for row in rows
             ):
                 return self._build_fix_from_settings_change(change, rows, guarded, required=True)

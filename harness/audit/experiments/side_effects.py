@@ -1,10 +1,11 @@
-"""Explains the duplicates, the reordering and the returning data in an audit's table, and verifies the
-remedies.
+"""Explains the duplicates, the reordering, the returning data and the stopped writes in an audit's table, and
+verifies the remedies.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
@@ -14,6 +15,7 @@ from ...api.advice import Advice
 from ...api.errors import UserError
 from ..advice_table import collect_change, mark_simulated
 from .failures import LOSSES, Harm, ScenarioGroup
+from .fixes import Fix, FixSearch, format_settings_change
 from .runner import Runner, Trial
 from .subject import Subject
 from .table import Row
@@ -32,6 +34,8 @@ class SideEffect(msgspec.Struct, frozen=True, kw_only=True):
     """True if the runs that showed each harm first do not show it with the remedy."""
     advice: Advice | None = None
     """The record from which `cause` and `remedy` are derived."""
+    topics: tuple[str, ...] = ()
+    """The topics whose writes stop, if the files name any."""
 
 
 class _Case(NamedTuple):
@@ -63,6 +67,50 @@ def explain_side_effects(
             )
         )
     return tuple(effects)
+
+
+def explain_outage(
+    subject: Subject,
+    runner: Runner,
+    rows: Sequence[Row],
+    fix: Fix | None,
+    seeds: int,
+    *,
+    verify: bool,
+) -> SideEffect | None:
+    """Return why the failure of one node stops writes, unless none does or the required `fix` cures that.
+
+    `rows` are those of the failures that must be tolerated.
+    """
+    subject = subject.without_risks(keep_fixable=True)
+    single = {failure.name for failure in subject.list_failures({}) if failure.single_node}
+    single -= {*fix.cost.available} if fix else set()
+    stopped = [row for row in rows if row.failure in single and row.get_cell("unavailable").state == "found"]
+    if not stopped:
+        return None
+    stops = tuple(row.failure for row in stopped)
+    advice, other = Advice(evidence=(stopped[0].cells["unavailable"].detail,)), None
+    if cause := subject.explain_outage():
+        base = fix.change if fix else {}
+        if verify:
+            guarded = [row.failure for row in (fix.rows if fix and fix.rows else rows) if not row.loses_data]
+            guarded = [row.failure for row in rows if row.failure in guarded]
+            search = FixSearch(subject, runner, rows, seeds, dict(subject.companions))
+            other = search.find_alternative(base, guarded, stops)
+        change = other.change if other else next(iter(subject.list_alternatives({})), {})
+        with suppress(UserError):
+            advice = (other and other.advice) or (subject.advise(change) if change else Advice())
+        goal = advice.goal or (change and f"set {format_settings_change(change)}") or ""
+        advice = replace(advice, cause=cause, goal=goal, basis="control-run" if other else "fact")
+    return SideEffect(
+        harms=("stopped",),
+        failures=stops,
+        cause=advice.cause,
+        remedy=advice.describe_steps(),
+        verified=bool(other),
+        advice=advice,
+        topics=subject.topics,
+    )
 
 
 def _list_cases(subject: Subject, runner: Runner, rows: Sequence[Row], seeds: int) -> Iterator[_Case]:

@@ -43,7 +43,7 @@ class Subject(Protocol):
         """
 
     def list_alternatives(self, change: Change) -> Sequence[Change]:
-        """Return additions to a fix that may let writes continue during a failure, cheapest first."""
+        """Return additions to a change that may let writes continue during a failure, cheapest first."""
         return ()
 
     def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
@@ -78,6 +78,10 @@ class Subject(Protocol):
     def explain_harm(self, harm: Harm, failure: str, run: Observation) -> Advice | None:
         """Return why `run` duplicated, reordered or resurrected data, or None if its events show no cause."""
         return None
+
+    def explain_outage(self) -> str:
+        """Return a clause with the settings because of which a write needs every replica, if it does."""
+        return ""
 
     def list_notes(self) -> tuple[str, ...]:
         """Return clauses that a reader of any verdict must know."""

@@ -210,6 +210,15 @@ class KafkaSubject(Subject):
                 alternatives.append(brokers | edits)
         return alternatives
 
+    def explain_outage(self) -> str:
+        settings = self.configuration.chaos_settings
+        replicas = int(settings["replication.factor"])
+        if replicas == 1:
+            return "replication.factor=1 leaves no other replica"
+        if settings["acks"] == "all" and int(settings[MIN_ISR]) >= replicas:
+            return f"{MIN_ISR}={settings[MIN_ISR]} needs all {replicas} replicas"
+        return ""
+
     def list_weak_settings(self, failures: Collection[str]) -> dict[str, str]:
         """Return the current value of each setting that has a safer one, and that can matter under
         `failures`.

@@ -93,8 +93,18 @@ class QuorumSubject(Subject):
         return {key: value for key, value, applies in candidates if applies}
 
     def list_alternatives(self, change: Change) -> list[Change]:
-        current = self._build_cluster(change).size
-        return [{"replication.factor": str(each)} for each in SPARING_REPLICAS if each > current]
+        cluster = self._build_cluster(change)
+        more = [{"replication.factor": str(each)} for each in SPARING_REPLICAS if each > cluster.size]
+        if cluster.count_needed("write.quorum") > cluster.size // 2 + 1:
+            return [{"write.quorum": "QUORUM", **each} for each in ({}, *more)]
+        return more
+
+    def explain_outage(self) -> str:
+        cluster = self._build_cluster({})
+        if cluster.count_needed("write.quorum") < cluster.size:
+            return ""
+        level = self._config["write.quorum"]
+        return f"write.quorum={level} needs every replica, with replication.factor={cluster.size}"
 
     def list_failures(self, change: Change, *, simulated: bool = False) -> tuple[ScenarioGroup, ...]:
         cluster = self._build_cluster(change, "sim" if simulated else self._backend)

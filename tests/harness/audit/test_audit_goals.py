@@ -1,5 +1,6 @@
 """An audit states the goal of its fix below the verdict, and the other way to be safe if there is one."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -65,6 +66,36 @@ def test_the_defaults_of_an_image_get_their_goal_before_any_other_change():
         assert "committed offsets have one replica" in " ".join(text.split())
     seen = {effect.advice.name for effect in result.side_effects}
     assert [flaw.state for flaw in result.flaws if flaw.name in seen] == ["found"]
+
+
+def list_outages(result):
+    return [effect for effect in result.side_effects if effect.harms == ("stopped",)]
+
+
+@pytest.mark.long
+def test_writes_that_stop_get_their_setting_and_a_verified_remedy():
+    files = {"server.properties": "default.replication.factor=3\nmin.insync.replicas=3\n"}
+    result = audit(files, "broker-crash", brokers=3, kafka_version="4.1")
+    (outage,) = list_outages(result)
+    assert (result.verdict, outage.failures, outage.verified) == ("valid", ("broker-crash",), True)
+    assert outage.advice.goal == "set min.insync.replicas=2"
+    summary = " ".join(format_audit_summary(result, Path("audit.html")).split())
+    assert re.search("Writes stop .* min.insync.replicas=3 .* min.insync.replicas=2", summary)
+
+
+@pytest.mark.campaign
+def test_a_spare_replica_keeps_writing():
+    files = {"server.properties": "default.replication.factor=3\nmin.insync.replicas=2\n"}
+    assert not list_outages(audit(files, "broker-crash", brokers=3, kafka_version="4.1"))
+
+
+@pytest.mark.campaign
+def test_writes_at_all_get_a_quorum():
+    overrides = REPAIRED | {"write_consistency": "ALL"}
+    (outage,) = list_outages(audit(write_ledger(grace=864_000), "node-crash", overrides=overrides))
+    assert outage.verified
+    assert "write_consistency=ALL" in outage.cause
+    assert "QUORUM" in outage.advice.goal
 
 
 @pytest.mark.parametrize("brokers", [2, 3])
