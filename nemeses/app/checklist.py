@@ -206,9 +206,11 @@ def _draw_faults(name: str, aim: Aim) -> list[Fault]:
             ]
         case "crash-with-pending-outputs":
             delay_ms = BETWEEN_BURSTS_MS if aim.config.get(CUT_BETWEEN_WRITES) else 0
+            # After a cut between bursts, no output is pending until every partition has got new inputs.
+            pending_ms = BACKLOG_MS - delay_ms if delay_ms else 0
             return [
                 _draw_output_outage(aim, 0, until="next-fault", delay_ms=delay_ms),
-                _crash_all_instances(at_ms=AUTO_COMMIT_MS),
+                _crash_all_instances(at_ms=pending_ms + AUTO_COMMIT_MS),
             ]
         case "long-outage":
             return [_draw_output_outage(aim, aim.config[OUTAGE_LENGTH], delay_ms=BETWEEN_BURSTS_MS)]
