@@ -87,7 +87,8 @@ def describe_cost(span: FaultSpan, impact: Impact, *, verbose: bool = False) -> 
     if verbose or not any(each.longest_s for each in _list_outages(span).values()):
         slow = [text for each in pair_latencies(span, impact) if (text := _describe_slowdown(each))]
         parts += slow if verbose else slow[:1]
-    return "; ".join(parts)
+    is_shared = any(_rank(span, impact)) and _meets_other_fault(span, impact)
+    return "with other faults: " * is_shared + "; ".join(parts)
 
 
 def format_lost(lost: Bounds) -> str:
@@ -149,6 +150,13 @@ def _join_subjects(names: Sequence[str]) -> str:
     if all(name.startswith("some ") for name in names):
         return "some " + join_names_as_english_list([name.removeprefix("some ") for name in names])
     return join_names_as_english_list(sorted(names, key=lambda name: name.startswith("some ")))
+
+
+def _meets_other_fault(span: FaultSpan, impact: Impact) -> bool:
+    """Return True if another fault was active during this one or its outages, and so may share the blame."""
+    end = max((span.end_s, *(each.end_s for one in _list_outages(span).values() for each in one.periods)))
+    active = [each for each in impact.faults if each.start_s < end and span.start_s < each.end_s]
+    return span in impact.faults and any(each is not span for each in active)
 
 
 def _has_own_faults(span: FaultSpan) -> bool:

@@ -110,9 +110,13 @@ def _format_faults(result: Mapping[str, Any], spec: Mapping[str, Any], verbose: 
 
 def _format_stopped_output(impact: Impact, verbose: bool) -> list[str]:
     """Return the rows for a user's program. Requests other than its results measure only the brokers."""
+    faults, unprovoked = (
+        tuple(replace(each, writes=None, reads=None, latencies=(), lost=None) for each in spans)
+        for spans in (impact.faults, impact.unprovoked)
+    )
+    impact = replace(impact, faults=faults, unprovoked=unprovoked)
     stopped = [each for each in list_spans(impact) if each.output and each.output.longest_s]
-    spans = [replace(each, writes=None, reads=None, latencies=(), lost=None) for each in stopped]
-    return format_rows(impact, spans, verbose=verbose)
+    return format_rows(impact, stopped, verbose=verbose)
 
 
 def _format_details(result: Mapping[str, Any]) -> list[str]:
@@ -279,7 +283,8 @@ def _describe_scope(result: Mapping[str, Any], spec: Mapping[str, Any]) -> str:
     server = " ".join(filter(None, (name, " and ".join(map(str, result.get("versions") or ())))))
     if name and (backend := str(spec.get("backend") or "")):
         place = "this machine" if backend == "local" else backend
-        server = f"simulated {server}" if is_simulated(backend) else f"{server} on {place}"
+        server = "" if spec.get("workload") in list_names("front_ends") else server
+        server = (f"simulated {server}" if is_simulated(backend) else f"{server} on {place}").strip()
     parts += [server] if server else []
     return ", ".join(parts)
 

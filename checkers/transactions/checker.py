@@ -34,7 +34,7 @@ from .anomalies.duplicate_writes import (
 from .anomalies.lost_appends import LOST_WRITE
 from .durability import add_lost_appends
 from .explain import AnomalyExplainer, summarize_unavoidable
-from .kafka import KAFKA_ANOMALIES, check_kafka_transactions
+from .kafka import FORBIDDEN, KAFKA_ANOMALIES, check_kafka_transactions
 from .micro_operations import OK, READ, WRITE, Model, Transactions, format_key
 from .models import (
     CAUSAL,
@@ -142,7 +142,8 @@ class ElleChecker(Checker):
 
     def describe_held(self, result: Result, context: CheckContext) -> str:
         if get_data_model(context) == "kafka":
-            return "" if result.anomalies else "every transaction was atomic, and no aborted record was read"
+            is_dirty = any(anomaly.name.startswith(FORBIDDEN) for anomaly in result.anomalies)
+            return "" if is_dirty else "every transaction was atomic, and no aborted record was read"
         return f"no transaction violated the isolation level {get_consistency_model(context)}"
 
     def check(self, history: History, context: CheckContext) -> Result:

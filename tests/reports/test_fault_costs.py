@@ -118,6 +118,12 @@ def test_costs_move_below_their_labels_if_a_row_would_be_too_wide():
     ]
 
 
+def test_a_cost_is_not_charged_to_one_fault_if_another_was_active():
+    first = fault(writes=stop(10, 25))
+    assert describe_cost(first, run(first, fault(24))) == "with other faults: writes stopped for 15.0 s"
+    assert describe_cost(first, run(first, fault(26))) == "writes stopped for 15.0 s"
+
+
 def test_output_that_the_workload_also_disturbed_has_a_footnote():
     row, note = print_lines(run(fault(output=stop(10, 13), has_own_faults=True)))
     assert row.endswith("output* stopped for 3.0 s")

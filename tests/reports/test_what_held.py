@@ -47,6 +47,8 @@ def test_a_claim_depends_on_what_the_settings_allow():
     assert claim("total-queue", "lost-write", queue_delivery="at-most-once").endswith("at most once")
     assert claim("total-queue", "over-delivered", queue_delivery="at-least-once") == ""
     assert claim("program", app_promise="at-least-once") == "no output of the application was lost"
+    assert claim("elle", "G0", elle_model="kafka").startswith("every transaction was atomic")
+    assert claim("elle", "aborted-read", elle_model="kafka") == ""
     assert claim("bank", "wrong-total") == ""
 
 
