@@ -32,6 +32,8 @@ class Row(NamedTuple):
 
     faults: Sequence[str]
     choices: Sequence[Settings]
+    relatives: Sequence[str] = ()
+    """The workloads that use a part of this one's features, or all of them and more."""
 
 
 class Request(NamedTuple):
@@ -91,6 +93,7 @@ def draft_suite(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Draft:
     draft = Draft()
     for workload in sorted(rows, key=lambda name: name not in STORING):
         _avoid_failures(draft, workload, rows[workload], [each for each in runs if each.workload == workload])
+    _spare_relatives(draft, rows)
     for at, (workload, settings) in enumerate(draft.settings.items()):
         faults = [each for each in rows[workload].faults if not draft.omits(workload, each)]
         if at:
@@ -119,6 +122,14 @@ def _avoid_failures(draft: Draft, workload: str, row: Row, runs: Sequence[Cell])
         if not omission.faults:
             return
     draft.settings[workload] = row.choices[level]
+
+
+def _spare_relatives(draft: Draft, rows: Mapping[str, Row]) -> None:
+    """Omit a fault in the relatives of a workload that it fails, which may meet the bug more rarely."""
+    for each in [x for x in draft.omissions if x.workload and x.cell.has_faults and not x.settings]:
+        for name in (x for x in rows[each.workload].relatives if x in draft.settings and x not in STORING):
+            if faults := [x for x in each.faults or [each.cell.fault] if not draft.omits(name, x)]:
+                draft.omissions.append(Omission(each.cell, name, faults))
 
 
 def _omit(failure: Cell, row: Row) -> Omission:

@@ -39,7 +39,14 @@ class SuiteSurvey(Survey):
     def draft(self) -> Draft:
         """Return the suite that follows from the runs so far."""
         avoided = self._omitted.union(*map(self._widen_trigger, self._triggers))
-        rows = {name: Row(list(row), self._list_choices(name, avoided)) for name, row in self._specs.items()}
+        rows = {
+            name: Row(
+                list(row),
+                self._list_choices(name, avoided),
+                [x for x in self._specs if _builds_on(name, x) or _builds_on(x, name)],
+            )
+            for name, row in self._specs.items()
+        }
         draft = draft_suite(rows, self.list_judged())
         draft.omissions[:0] = self._list_turned_off(draft)
         return draft
@@ -65,9 +72,8 @@ class SuiteSurvey(Survey):
         """
         options = self._triggers[workload].options
         settings = self._get_settings(workload, options)
-        required = registry.load("workloads", workload).requires
         for name, others in self._options.items() if select_own(workload, options) else ():
-            if name == workload or required < registry.load("workloads", name).requires:
+            if name == workload or _builds_on(name, workload):
                 settings |= self._get_settings(name, select_own(name, others))
         return settings
 
@@ -165,6 +171,10 @@ class SuiteSurvey(Survey):
         if record.is_extra and request in self._running:
             self._running.remove(request)
         super().apply(record)
+
+
+def _builds_on(workload: str, other: str) -> bool:
+    return bool(registry.load("workloads", workload).requires > registry.load("workloads", other).requires)
 
 
 def _list_weaker_guarantees(spec: Spec) -> list[dict[str, Value]]:

@@ -102,6 +102,18 @@ def test_omission_is_as_wide_as_the_trigger(failing, omitted):
     assert (omission.workload, omission.faults) == omitted
 
 
+def test_fault_that_fails_a_workload_is_omitted_in_its_relatives():
+    rows = {**ROWS, "lock": Row(FAULTS, [{}], relatives=["register", "set"])}
+    failure = Cell(workload="lock", fault="partition", status="failed")
+    tests = list_tests(draft_suite(rows, [failure, replace(failure, fault="control", status="passed")]))
+    assert {fault for workload, fault in tests if workload == "register"} == {
+        "none",
+        "kill",
+        "lost-responses",
+    }
+    assert ("set", "partition") in tests
+
+
 def test_fault_is_kept_if_the_same_run_fails_without_it():
     draft = settle(lambda run: run.workload == "set" and run.fault != "none")
     assert [(each.workload, each.cell.fault, each.faults) for each in draft.omissions] == [
@@ -163,7 +175,7 @@ def test_suite_and_summary_of_a_broker_with_several_bugs(tmp_path, capsys):
         assert plan.spec.config["record.fields"]
         assert not plan.spec.config.get("eos.abort.probability")
     assert describe_suite(exploration.suite) == f"{len(tests)} tests, which passed with two seeds"
-    assert (tmp_path / "suite.toml").read_text().count("\n#   chaos test [x]\n") == 4
+    assert (tmp_path / "suite.toml").read_text().count("\n#   chaos test [x]\n") == 5
 
     assert report_exploration(exploration, spec, False, tmp_path) == 1
     lines = capsys.readouterr().out.splitlines()
