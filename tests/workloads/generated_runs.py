@@ -86,7 +86,7 @@ class Run:
     def read_back(self):
         for name, log in self.logs.items():
             records = [[name, offset, value] for offset, value in enumerate(log)]
-            self.finish("final-read", name, value=records, to=len(log), end=len(log), **{"from": 0})
+            self.finish("final-read", name, value=records, next=len(log), end=len(log), **{"from": 0})
 
 
 def poll_logs(run, has_groups):

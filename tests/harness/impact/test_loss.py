@@ -198,7 +198,7 @@ class Server:
             start = 0 if prefix else self.positions[key]
             self.positions[key] = len(values)
             records = [[key, offset, value] for offset, value in enumerate(values)][start:]
-            end = {"from": 0, "to": len(values), "end": len(values)} if prefix else {}
+            end = {"from": 0, "next": len(values), "end": len(values)} if prefix else {}
             self.recorder.call(time, "final-read" if prefix else "poll", key, None, records, **end)
             return values[start:]
         if self.checker == "elle":
@@ -287,7 +287,7 @@ def test_a_deposed_leader_loses_its_records_while_it_is_cut_off():
     for time, value, offset in ((1, "a", 0), (6, "new", 1), (7, "old", 1), (25, "b", 2)):
         recorder.call(time, "send", "t/0", value, offset=offset)
     records = [["t/0", offset, value] for offset, value in enumerate(("a", "new", "b"))]
-    recorder.call(END, "final-read", "t/0", None, records, **{"from": 0, "to": 3, "end": 3})
+    recorder.call(END, "final-read", "t/0", None, records, **{"from": 0, "next": 3, "end": 3})
     impact = recorder.measure([recorder.check("log")], ((5, 10), (20, 22)))
     assert [each.lost for each in impact.faults] == [(1, 1), (0, 0)]
 
