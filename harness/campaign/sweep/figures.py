@@ -167,7 +167,8 @@ def _single(kind: Kind, unit: str, value: float, **details: Any) -> Figure:
 
 def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
     if loss := impact.loss:
-        details = {"largest": loss.largest, "longest_s": loss.longest_s, "at_least": loss.is_lower_bound}
+        largest, longest_s = loss.largest_at_most or loss.largest, loss.longest_at_most_s or loss.longest_s
+        details = {"largest": largest, "longest_s": longest_s, "at_least": loss.is_lower_bound}
         yield LOST, _single("loss", "", loss.writes, **details)
     outages = {name: each for name, each in zip(TOTALS, (impact.writes, impact.reads), strict=True) if each}
     for name, outage in outages.items():

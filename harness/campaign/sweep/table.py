@@ -210,7 +210,8 @@ def _flatten_impact(row: dict[str, Any]) -> dict[str, Any]:
         "measures": {each.name: each.value for each in impact.measures},
     }
     if impact.loss:
-        columns |= {"writes_lost": impact.loss.writes, "lost_s": impact.loss.longest_s}
+        lost_s = impact.loss.longest_at_most_s or impact.loss.longest_s
+        columns |= {"writes_lost": impact.loss.writes, "lost_s": lost_s}
     for kind, outage in (("write", impact.writes), ("read", impact.reads)):
         if outage:
             columns |= {f"{kind}_outage_s": outage.total_s, f"longest_{kind}_outage_s": outage.longest_s}

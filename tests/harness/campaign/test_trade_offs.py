@@ -250,6 +250,10 @@ def test_short_timeouts_are_named_with_their_option_and_listed_on_the_page(sweep
     [
         (Loss(writes=9, largest=9, longest_s=3), "7 (5–9), up to 3.0 s of writes"),
         (Loss(writes=9, largest=4, longest_s=1), "7 (5–9), up to 5 or 2.0 s of writes in one fault"),
+        (
+            Loss(writes=9, largest=4, largest_at_most=8, longest_s=1, longest_at_most_s=3),
+            "7 (5–9), up to 8 or 3.0 s of writes in one fault",
+        ),
         (Loss(writes=9, largest=9, longest_s=None), "7 (5–9)"),
     ],
 )
