@@ -21,9 +21,15 @@ from pathlib import Path
 import msgspec
 from kafka_clients import BUILD, BUILDS, CLIENTS, ROOT
 
+from chaos_harness.harness.api.durations import shift_fault
+from chaos_harness.harness.api.history.history import read_history
+from chaos_harness.harness.api.impact import Impact
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, summarize_impacts
 from chaos_harness.harness.campaign.sweep.matrix import cell_spec, load_matrix
+from chaos_harness.harness.impact.service import collect_requests, measure_service
+from chaos_harness.harness.impact.spans import SECOND, Span
+from chaos_harness.harness.impact.traffic import KINDS, list_requests
 from chaos_harness.harness.run.execution.execute import execute_spec
 
 MANUAL = runpy.run_path(str(ROOT / "docs/reference/studies.py"))
@@ -33,6 +39,7 @@ STUDIES = (
 )  # fmt: skip
 JAVA_ROWS = {"broker-crash": ("killed",), "acks": ("acks=all",), "consumer-crash": ("eager", "cooperative")}
 MAX_LOAD = 6
+JAVA_START_MS = 15_000
 CASSANDRA_START_MS = 30_000
 
 
@@ -50,17 +57,42 @@ def build_spec(study: str, name: str, client: str) -> Spec:
         return _move_to_cassandra(spec)
     settings = {**spec.settings, "process.roles": "broker"}
     spec = msgspec.structs.replace(spec, system="kafka", backend="local", settings=settings)
-    if client != "java":
-        return spec
+    return _use_java(spec) if client == "java" else spec
+
+
+def _use_java(spec: Spec) -> Spec:
     if not (ROOT / BUILD / "java/Driver.class").exists():
         for command in BUILDS["java"]:
             subprocess.run(command, shell=True, check=True, cwd=ROOT)
-    # The probes always use the bundled client. Without them, the outage is that of the workload's requests.
-    settings = {**settings, "probe.interval.ms": 0}
-    if spec.workload == "produce":
-        settings["produce.partitions"] = 1
-    driver = CLIENTS["java"][1].replace(BUILD, str(ROOT / BUILD))
-    return msgspec.structs.replace(spec, driver=driver, settings=settings, concurrency=spec.concurrency or 2)
+    assert spec.schedule is not None
+    faults = tuple(shift_fault(each, JAVA_START_MS) for each in spec.schedule.faults)
+    # A driver cannot run `group`. The consumers of `queue` are a group too, on the clients with odd numbers.
+    workload, partitions = ("queue", 6) if spec.workload == "group" else ("produce", 1)
+    settings = {
+        name: value for name, value in spec.settings.items() if not name.startswith(("group.", "witness."))
+    }
+    return msgspec.structs.replace(
+        spec,
+        workload=workload,
+        driver=CLIENTS["java"][1].replace(BUILD, str(ROOT / BUILD)),
+        concurrency=spec.concurrency or 2,
+        time_limit_ms=spec.time_limit_ms + JAVA_START_MS,
+        schedule=msgspec.structs.replace(spec.schedule, faults=faults),
+        # The probes would use the bundled client.
+        settings={**settings, f"{workload}.partitions": partitions, "probe.interval.ms": 0},
+    )
+
+
+def measure_sends(folder: Path, impact: Impact) -> Impact:
+    """Return the impact with the outages of the workload's own sends, from just before the first fault."""
+    history = read_history(folder / "history.jsonl")
+    span = Span(int((impact.faults[0].start_s - 1) * SECOND), int(impact.end_s * SECOND))
+    requests = [
+        each for each in list_requests(history.operations, span.end, KINDS) if each.wait.start > span.start
+    ]
+    return msgspec.structs.replace(
+        impact, writes=measure_service(history, collect_requests(requests, span)).writes
+    )
 
 
 def _move_to_cassandra(spec: Spec) -> Spec:
@@ -87,15 +119,14 @@ def measure(study: str, row: str, client: str, out: Path) -> bool:
     def sample_load(_: object) -> None:
         loads[int(time.monotonic())] = os.getloadavg()[0]
 
-    result = execute_spec(build_spec(study, row, client), root=out, observe=sample_load).result
+    spec = build_spec(study, row, client)
+    outcome = execute_spec(spec, root=out, observe=sample_load)
+    result, impact = outcome.result, outcome.result.impact
     load = round(statistics.mean(loads.values()), 1)
-    every = summarize_impacts([result.impact] if result.impact else [])
-    names = (
-        (LOST, WRITE_OUTAGE)
-        if client == "java" and study != "consumer-crash"
-        else (LOST, WRITE_OUTAGE, READ_OUTAGE)
-    )
-    figures = {name: every[name] for name in names if name in every}
+    if spec.driver and spec.workload == "produce" and impact and impact.faults and outcome.folder:
+        impact = measure_sends(outcome.folder, impact)
+    every = summarize_impacts([impact] if impact else [])
+    figures = {name: every[name] for name in (LOST, WRITE_OUTAGE, READ_OUTAGE) if name in every}
     shown = "; ".join(f"{name} {each.format_spread()}" for name, each in figures.items())
     print(
         f"{study}, {row}, {client} client, load {load}: {result.verdict} ({result.reason}); {shown}",

@@ -41,7 +41,8 @@ COMPARISON = """\
 `make studies-real` runs each row of the studies with an outage once on Apache Kafka 4.4.0 or Cassandra 5.0.9,
 on one machine (two Xeon cores). Kafka has a separate controller, as the model has. A real node needs seconds
 to start, which lengthens an outage that lasts until it returns. Only runs at a mean load of at most 6 count,
-and a row that is missing here has had no such run."""
+and a row that is missing here has had no such run. The Java client's figures come from its own requests
+instead of the probes, to one partition or, for a consumer's crash, in the workload `queue`."""
 
 DEFAULTS = """\
 ## The real defaults
