@@ -117,7 +117,7 @@ def _make_promotion(aim: Aim, *, alone_ms: int, noticed_ms: int, down_ms: int) -
     group = aim.choose_random_topic_partition()
     primary, promoted_ms = f"leader({group})", alone_ms + noticed_ms
     cut = make_network_partition_fault(primary, 0, promoted_ms + 500, **{BEFORE_CRASH: alone_ms})
-    first, *others = (
+    faults = [
         *([cut] if alone_ms else []),
         Fault(at_ms=alone_ms, kind="kill", selector=primary, duration_ms=down_ms),
         Fault(
@@ -127,5 +127,5 @@ def _make_promotion(aim: Aim, *, alone_ms: int, noticed_ms: int, down_ms: int) -
             duration_ms=2_000,
             params={"best": True},
         ),
-    )
-    return [replace(first, start_when=Condition("healthy", otherwise="stop")), *others]
+    ]
+    return [replace(faults[0], start_when=Condition("healthy", otherwise="stop")), *faults[1:]]

@@ -72,3 +72,9 @@ def test_adapter_with_promote_gets_one_trial(tmp_path, nemesis):
     waits = [each.otherwise for fault in faults for each in fault.conditions if each.condition == "healthy"]
     assert len(promotions) == waits.count("stop") > 0
     assert nemesis != "partition" or waits == ["stop", "continue"]
+
+
+@pytest.mark.parametrize(("text", "nemesis"), [(PROMOTING, "failover"), ('protocol = "redis"', "partition")])
+def test_stored_run_of_an_earlier_release_has_no_trial(tmp_path, text, nemesis):
+    faults = draw_faults(tmp_path, text, nemesis, chaos_version="0.12.0")
+    assert {name for each in faults for name in list_conditions(each)} <= {"failover", "rejoined", "writes"}
