@@ -51,11 +51,21 @@ def is_hang(failure: Failure) -> bool:
 
 
 class AttemptLog:
-    """The latest attempt for each client, function, key and outcome. The run appends to `failures`."""
+    """The latest attempt for each client, function, key and outcome. The run appends to `failures`.
+
+    With `only_failing`, a client is followed only from a failure until its next success. That costs far less
+    under load, and a stall still has evidence, because it consists of repeated failures.
+    """
 
     def __init__(
-        self, clients: Sequence[str], now_ns: Callable[[], int], failures: Sequence[Failure]
+        self,
+        clients: Sequence[str],
+        now_ns: Callable[[], int],
+        failures: Sequence[Failure],
+        *,
+        only_failing: bool = False,
     ) -> None:
+        self._only_failing = only_failing
         self._clients = clients
         self._now_ns = now_ns
         self._failures = failures
@@ -78,6 +88,11 @@ class AttemptLog:
     def record(
         self, slot: int, opened_ns: int, op: Invocation, done: Completion, invocation: int | None = None
     ) -> None:
+        if self._only_failing:
+            # This is the task that performs the client's next operation, or that starts the one which does.
+            TRACER.set(None if done.type == "ok" else self._trace)
+            if done.type == "ok":
+                return
         if len(self._failures) > len(self.witnesses):
             self._keep_witnesses()
         client = self._clients[slot]

@@ -23,6 +23,7 @@ from ...api.log_settings import FINAL_CONTRACT, FINAL_PROGRESS
 from ...api.workload import Completion, Invocation, Test
 from ...drivers.system import KAFKA, DrivenSystem
 from ..execution.workers import OPEN, Worker
+from ..planning.high_load import HIGH_RATE
 from ..planning.plan import Plan
 from ..recording import EXITED, Recording
 from . import log_probe
@@ -112,7 +113,11 @@ class HealthChecks:
         self._start_epoch = _Epoch(disturbed_ns=0, exits=0)
         self._has_never_started = False
         if not self._simulated:
-            recording.attempts = AttemptLog(plan.topology.clients, self._cluster.now_ns, recording.failures)
+            # A Kafka consumer can be stuck although its polls succeed.
+            is_busy = plan.spec.rate >= HIGH_RATE and not self._uses_kafka
+            recording.attempts = AttemptLog(
+                plan.topology.clients, self._cluster.now_ns, recording.failures, only_failing=is_busy
+            )
         for worker in workers:
             worker.observe = self.stalls.record if self._simulated else self._observe
         # The nodes of a simulation never wait for a CPU.

@@ -34,7 +34,7 @@ from ...api.errors import UserError
 from ...api.failures import Failure
 from ...api.front_end import find_front_end
 from ...api.history.history import History, HistoryWriter, read_history
-from ...api.history.ops import Op, OpType, Process
+from ...api.history.ops import Op
 from ...api.masking import has_registered_secrets, mask_secrets_in_nested_settings, mask_secrets_in_text
 from ...api.node import NodeEvent
 from ...api.probes import Probing
@@ -169,23 +169,11 @@ class RunWriter(HistoryWriter):
         except OSError as error:
             raise _make_write_error(error, folder) from None
 
-    def append(
-        self,
-        process: Process,
-        type: OpType,
-        f: str,
-        *,
-        key: Any = None,
-        value: Any = None,
-        error: Any = None,
-        extra: dict[str, Any] | None = None,
-    ) -> Op:
-        if isinstance(error, str) and has_registered_secrets():
-            error = mask_secrets_in_text(error)
+    def append(self, *args: Any, **kwargs: Any) -> Op:
+        if isinstance(kwargs.get("error"), str) and has_registered_secrets():
+            kwargs["error"] = mask_secrets_in_text(kwargs["error"])
         try:
-            return HistoryWriter.append(
-                self, process, type, f, key=key, value=value, error=error, extra=extra
-            )
+            return HistoryWriter.append(self, *args, **kwargs)
         except OSError as problem:
             raise self._make_history_write_error(problem) from None
 

@@ -137,3 +137,18 @@ def test_nothing_is_traced_outside_a_real_run():
 def test_damaged_evidence_is_named():
     (line,) = format_stall_evidence({"stuck_clients": [7]})
     assert "damaged" in line
+
+
+def test_busy_client_is_followed_only_while_it_fails():
+    log = AttemptLog(["c0"], lambda: 0, [], only_failing=True)
+
+    async def perform():
+        CURRENT_HOST.set("c0")
+        for name, done in (("A", ok()), ("B", fail("no")), ("C", fail("no")), ("D", ok()), ("E", fail("no"))):
+            await trace(asyncio.sleep(0), name)
+            log.record(0, 0, Invocation(f="read"), done)
+
+    with log.tracing():
+        asyncio.run(perform())
+    [attempt] = log.latest.values()
+    assert [each.request.name for each in attempt.exchanges] == ["A", "C", "D"]
