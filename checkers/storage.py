@@ -328,8 +328,8 @@ def _report_stale(key: str, old: _Version, new: _Version) -> Violation:
             name = "torn-txn"
             sentence = f"{sentence}; the rest of that batch was applied"
     violation = _report(name, key, read, sentence, update, old.update.operation, new.reader)
-    kept = new.reader.invoke.index if new.reader and new.reader.f != "final-read" else 0
-    missing = Missing(kept=kept, is_acknowledged=update is None or update.outcome == "ok")
+    last_read = new.reader.invoke.index if new.reader and new.reader.f != "final-read" else 0
+    missing = Missing(kept=last_read, is_acknowledged=update is None or update.outcome == "ok")
     return structs.replace(violation, missing=missing if name == "lost-write" else None)
 
 
