@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from markupsafe import Markup
 
+from ..harness.api.formatting import shorten_path
 from ..harness.api.masking import mask_secrets_in_text
 from ..harness.campaign.explore.search import Exploration
 from ..harness.files.atomic_write import write_atomically
@@ -31,6 +32,7 @@ def write_search_page(
     values = {"search": search, "title": title, "verdict": verdict, "findings": findings}
     values |= {"table": build_table(search.survey), "notes": list(list_notes(search.survey))}
     if search.suite:
+        values["suite_path"] = shorten_path(search.suite.path)
         values |= {"suite_size": describe_suite(search.suite), "adoption": format_adoption(search.suite)}
     page = get_jinja_environment().get_template("search.html.j2").render(values, link=link, style=style)
     path.parent.mkdir(parents=True, exist_ok=True)
