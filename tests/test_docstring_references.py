@@ -10,7 +10,7 @@ REFERENCE = re.compile(r"`(?:[A-Za-z_]\w*\.)*(_*[a-z][a-z0-9]*(?:_[a-z0-9]+)+)(?
 EXTERNAL = {
     *("auto_da_alloc", "io_uring", "map_lookup_elem", "sk_assign", "sk_lookup", "sk_release"),  # Linux
     *("allow_broadcast", "reuse_port"),  # asyncio
-    *("galera_recovery", "pg_ctl", "pg_rewind"),  # servers' tools
+    *("galera_recovery", "pg_ctl", "pg_rewind", "phi_convict_threshold"),  # servers' tools and settings
     *("delete_min", "finished_at", "response_time", "started_at", "ts_ms"),  # examples of users' fields
 }
 """Names that belong to other software or to users."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -11,7 +11,7 @@ from .topology import Link
 
 
 class ProbeLinks:
-    """No fault aims at the probes' hosts, but they reach a node only as well as some client does."""
+    """No fault aims at the probes' hosts, but one that cuts a node off from all clients includes them."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -19,8 +19,10 @@ class ProbeLinks:
         self._cuts: dict[Link, CutMode | None] = {}
         self._qualities: dict[Link, LinkQuality] = {}
 
-    async def follow_cut(self, link: Link, how: CutMode | None) -> None:
-        """Take note that a link has been cut, or healed if `how` is None."""
+    async def follow_cut(self, link: Link, how: CutMode | None, targets: Collection[str]) -> None:
+        """Take note that a fault at `targets` has cut a link, or healed it if `how` is None."""
+        if how and self._has_client(targets):
+            return
         self._cuts[link] = how
         shared = how if all(map(self._cuts.get, self._list_like(link, self._clients))) else None
         for own in self._list_like(link, self.hosts):
@@ -28,7 +30,9 @@ class ProbeLinks:
                 self._cuts[own] = shared
                 await (self._cluster.cut(*own, how=shared) if shared else self._cluster.heal(*own))
 
-    async def follow_quality(self, link: Link, quality: LinkQuality) -> None:
+    async def follow_quality(self, link: Link, quality: LinkQuality, targets: Collection[str]) -> None:
+        if quality != UNIMPAIRED and self._has_client(targets):
+            return
         self._qualities[link] = quality
         qualities = [self._qualities.get(each, UNIMPAIRED) for each in self._list_like(link, self._clients)]
         shared = UNIMPAIRED if UNIMPAIRED in qualities else quality
@@ -40,6 +44,9 @@ class ProbeLinks:
     @property
     def _clients(self) -> Sequence[str]:
         return self._cluster.topology.clients if self.hosts else ()
+
+    def _has_client(self, targets: Collection[str]) -> bool:
+        return any(name in targets for name in self._clients)
 
     def _list_like(self, link: Link, hosts: Sequence[str]) -> list[Link]:
         """Return the link with each of the hosts in the place of its client, if it has one."""

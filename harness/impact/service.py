@@ -152,11 +152,19 @@ class _Gaps:
         start, end = fault.span
         # A request that began just before the fault may be the first that meets it.
         gaps = (
-            gap if _get_start(gap) >= start - MIN_OUTAGE else clip(gap, start)
+            clip(gap, start) if self._began_before(gap, start) else gap
             for gap in self.select(Span(start, end + SETTLING))
             if not self._follows_fault(gap, after=start + SETTLING)
         )
         return summarize([gap for gap in gaps if gap], () if fault.heal is None else (fault.heal,))
+
+    def _began_before(self, gap: Gap, onset: int) -> bool:
+        """Return True if a gap was an outage before a fault, or had begun with an earlier one."""
+        start = _get_start(gap)
+        has_earlier = bisect_left(self._onsets, start - SETTLING) < bisect_left(
+            self._onsets, min(start, onset)
+        )
+        return start < onset - MIN_OUTAGE or has_earlier
 
     def _follows_fault(self, gap: Gap, after: int) -> bool:
         """Return True if a gap began together with one of the faults that came after a time."""

@@ -200,7 +200,9 @@ class CassandraSubject(Subject):
 
     def list_alternatives(self, change: Change) -> list[Change]:
         configuration, cluster = self._apply(change)
-        more = [{REPLICATION: str(each)} for each in SPARING_REPLICAS if each > cluster.replicas[0]]
+        more: list[Change] = [
+            {REPLICATION: str(each)} for each in SPARING_REPLICAS if each > cluster.replicas[0]
+        ]
         if configuration.write_consistency == "ALL":
             return [{WRITES: "QUORUM", **each} for each in ({}, *more)]
         return more

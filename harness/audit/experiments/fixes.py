@@ -438,5 +438,5 @@ def compute_availability_lost_by_fix(before: Sequence[Row], after: Sequence[Row]
     )
 
 
-def format_settings_change(change: Change) -> str:
+def format_settings_change(change: Mapping[str, str]) -> str:
     return ", ".join(f"{key}={value}" for key, value in change.items())

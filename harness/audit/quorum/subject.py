@@ -94,7 +94,9 @@ class QuorumSubject(Subject):
 
     def list_alternatives(self, change: Change) -> list[Change]:
         cluster = self._build_cluster(change)
-        more = [{"replication.factor": str(each)} for each in SPARING_REPLICAS if each > cluster.size]
+        more: list[Change] = [
+            {"replication.factor": str(each)} for each in SPARING_REPLICAS if each > cluster.size
+        ]
         if cluster.count_needed("write.quorum") > cluster.size // 2 + 1:
             return [{"write.quorum": "QUORUM", **each} for each in ({}, *more)]
         return more

@@ -33,7 +33,7 @@ class _LinkDegradation(FaultKind):
             duplicate=_chance_of_any(asked.duplicate for asked in wanted),
             reorder=_chance_of_any(asked.reorder for asked in wanted),
         )
-        await fault.site.probe_links.follow_quality(place, in_force)
+        await fault.site.probe_links.follow_quality(place, in_force, fault.targets)
         return await fault.cluster.degrade(*place, **msgspec.structs.asdict(in_force))
 
     async def inject_at(self, fault: ActiveFault, place: Place, wanted: Any, /) -> Evidence:

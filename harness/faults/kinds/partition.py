@@ -133,7 +133,7 @@ class Partition(FaultKind):
         return Evidence(True) if now and before[-1:] == now[-1:] else None
 
     async def apply(self, fault: ActiveFault, place: Place, wanted: Sequence[Any]) -> Evidence:
-        await fault.site.probe_links.follow_cut(place, wanted[-1] if wanted else None)
+        await fault.site.probe_links.follow_cut(place, wanted[-1] if wanted else None, fault.targets)
         if not wanted:
             return await fault.cluster.heal(*place)
         evidence = fault.site.cut_evidence[place] = await fault.cluster.cut(*place, how=wanted[-1])
@@ -162,7 +162,7 @@ class Partition(FaultKind):
         if fault.params.get(BEFORE_CRASH) and is_last and fault.site.is_node_down(place[0]):
             # The kernel outlives the process, and would retransmit what the cut has dropped.
             await fault.cluster.cut(*place, how="reject")
-            await fault.site.probe_links.follow_cut(place, "reject")
+            await fault.site.probe_links.follow_cut(place, "reject", fault.targets)
         evidence = await super().undo_at(fault, place)
         if evidence.verified is None and fault.site.faults_affecting(self.claim or self.name, place):
             return Evidence(True, f"another partition still cuts the link from {place[0]} to {place[1]}")

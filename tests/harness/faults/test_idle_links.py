@@ -26,7 +26,7 @@ class ProxiedCluster:
         self.network = Network(seed=0)
         self.cluster: Any = self
         self.site = FaultContext(self.cluster, self.cluster, lambda *event: None)
-        self.position, self.params = 0, {"kinds": ""}
+        self.position, self.params, self.targets = 0, {"kinds": ""}, ("a",)
 
     async def degrade(self, source: str, target: str, **quality: float) -> Evidence:
         return await self.network.degrade(source, target, LinkQuality(**quality))

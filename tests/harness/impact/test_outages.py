@@ -278,3 +278,8 @@ def test_brief_outage_of_the_other_shards_leaves_a_long_one_partial(end, is_part
 def test_outage_that_begins_with_a_later_fault_belongs_to_that(second, seconds):
     impact = measure(probe(down(15, 19)), build(faults=((10, 16), (second, 20))))
     assert [fault.writes.longest_s for fault in impact.faults] == seconds
+
+
+def test_later_fault_gets_only_the_rest_of_an_outage():
+    impact = measure(probe(down(10, 14)), build(faults=((9.9, 15), (10.8, 15))))
+    assert [fault.writes.longest_s for fault in impact.faults] == [4, 3.2]

@@ -90,9 +90,9 @@ def test_probes_stay_out_of_the_history_and_the_events(tmp_path, options, node):
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
-    ("selector", "shape", "seconds"), [("b1", "clients", 4), ("client-0", "isolate", 0), ("b1", "sides", 3)]
+    ("selector", "shape", "seconds"), [("b1", "clients", 4), ("clients", "isolate", 0), ("b1", "sides", 3)]
 )
-def test_probes_share_only_the_faults_of_all_clients(tmp_path, selector, shape, seconds):
+def test_probes_share_only_the_faults_of_nodes(tmp_path, selector, shape, seconds):
     cut = {
         "at_ms": 1000,
         "kind": "partition",

@@ -88,7 +88,7 @@ def test_template_without_placeholders_is_reported(tmp_path: Path) -> None:
 
 
 def test_a_configuration_file_is_rejected_in_simulation() -> None:
-    with pytest.raises(UserError, match="a simulation cannot write files"):
+    with pytest.raises(UserError, match="a simulation does not write a configuration file"):
         AppSystem().check_backend("sim", {**CONFIG, "app.config": "app.yml"})
 
 
