@@ -11,6 +11,8 @@ import msgspec
 from ..api.formatting import format_count
 from ..api.impact import Bounds, Impact, Loss, Outage
 from ..api.results import Verdict
+from ..impact.outages import MIN_OUTAGE
+from ..impact.spans import SECOND
 from .expect import Expectation
 from .runs import Finding, RunLine, list_unshown_hazards
 from .tally import merge_verdicts
@@ -66,7 +68,9 @@ class Limit(NamedTuple):
         seed, widest, doubt = max(readings, key=lambda e: math.inf if e[1].high is None else e[1].high)
         if widest.high is not None and widest.high <= self.most:
             found = self._describe(Bounds(worst.low, widest.high))
-            return LimitCheck(Verdict.VALID, f"{found} (limit {limit})")
+            is_too_fine = self.measure != "loss" and self.most < MIN_OUTAGE / SECOND
+            remark = ", but less than a second counts only as latency" if is_too_fine else ""
+            return LimitCheck(Verdict.VALID, f"{found} (limit {limit}{remark})")
         if widest == _UNMEASURED:
             return LimitCheck(
                 Verdict.UNKNOWN, f"the {title} was not measured with seed {seed}: {doubt}", seed

@@ -47,7 +47,7 @@ def collect_evidence(
             first_fault = min(
                 (fault.span.start for fault in list_faults(history, span.end)), default=span.end
             )
-            backlogs["output"] = backlog._replace(waits=omit_start_up(backlog.waits, first_fault))
+            backlogs["output"] = omit_start_up(backlog, first_fault)
             if context.probing is None:
                 unmeasured.pop("reads", None)
             elif workload.result_topics:

@@ -121,16 +121,26 @@ def sample_requests(requests: Iterable[Request]) -> list[Samples]:
     return [Samples(*item) for item in chain.from_iterable(zip_longest(*ranked)) if item]
 
 
-def omit_start_up(waits: Sequence[Wait], first_fault: int) -> list[Wait]:
-    """Let no input wait before its consumers have produced their first result, or the faults have begun."""
+def omit_start_up(backlog: Backlog, first_fault: int) -> Backlog:
+    """Let no input wait while the consumers start: until their first result, and one more pause.
+
+    The start-up ends with the first fault at the latest, and is an outage if it lasts throughout the run.
+    """
     firsts: dict[str, int] = {}
-    for wait in waits:
-        if wait.done is not None:
-            firsts[wait.unit] = min(wait.done, firsts.get(wait.unit, first_fault))
-    return [
-        replace(wait, start=first) if wait.start < (first := firsts.get(wait.unit, 0)) else wait
-        for wait in waits
+    for wait in backlog.waits:
+        if wait.done is not None and wait.done < backlog.span.end:
+            firsts[wait.unit] = min(wait.done, firsts.get(wait.unit, wait.done))
+    if not firsts:
+        return backlog
+    pause = max((end - start for start, end in backlog.pauses if end < backlog.span.end), default=0)
+    ready = min(first_fault, min(firsts.values()) + pause)
+    waits = [
+        replace(wait, start=start)
+        if wait.start < (start := min(ready, firsts.get(wait.unit, ready)))
+        else wait
+        for wait in backlog.waits
     ]
+    return backlog._replace(waits=waits)
 
 
 class _Gaps:

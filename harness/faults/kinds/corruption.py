@@ -18,6 +18,7 @@ from ...api.active_fault import ActiveFault, combine_fault_effect_evidence
 from ...api.cluster import Evidence
 from ...api.data_files import DataFiles
 from ...api.fault_kind import FaultKind, Parameter
+from ...api.probes import PROBE_PREFIX
 
 UNDAMAGED = "undamaged"
 DAMAGED = "damaged"
@@ -260,6 +261,8 @@ async def _choose_byte(fault: ActiveFault, files: DataFiles) -> tuple[str, int] 
 
 def _filter_by_pattern(names: Iterable[str], patterns: str) -> list[str]:
     alternatives = [pattern.strip() for pattern in (patterns or "*").split(",")]
+    # No checker reads the probes' topic, so damage there would test nothing.
+    names = (name for name in names if PROBE_PREFIX not in name)
     return [name for name in names if any(fnmatchcase(name, pattern) for pattern in alternatives)]
 
 

@@ -283,3 +283,18 @@ def test_outage_that_begins_with_a_later_fault_belongs_to_that(second, seconds):
 def test_later_fault_gets_only_the_rest_of_an_outage():
     impact = measure(probe(down(10, 14)), build(faults=((9.9, 15), (10.8, 15))))
     assert [fault.writes.longest_s for fault in impact.faults] == [4, 3.2]
+
+
+@pytest.mark.parametrize(("ready", "bounds"), [(4, (0, 0)), (END + 1, (END, None))])
+def test_start_up_counts_only_if_it_outlasts_the_run(ready, bounds):
+    empty = call(1, "consume", 0, 0.1, "info")
+    drain = call(5, "consume", END + 1, END + 1.1, value=[["t/0", 0, "0"]])
+    events = consume(0.2, lambda now: now < ready, successor=4)
+    low, high = measure(probe(), build([*empty, *events, *drain], faults=()), "group").reads.bounds
+    assert (round(low), high) == bounds
+
+
+def test_partition_that_is_never_served_is_no_start_up():
+    unserved = call(2, "send", 1, 1.002, key="t/1", value="other")
+    low, high = measure(probe(), build([*consume(0.2), *unserved], faults=()), "group").reads.bounds
+    assert low > END - 2 and high is None

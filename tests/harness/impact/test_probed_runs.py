@@ -132,3 +132,17 @@ def test_check_keeps_the_figures(tmp_path):
     assert (
         json.loads(invoke("check", tmp_path / "runs/latest", "--json").stdout)["runs"][0]["impact"] == stored
     )
+
+
+def test_damage_spares_the_files_of_the_probes(tmp_path):
+    flip = {
+        "at_ms": 1000,
+        "kind": "bit-flip",
+        "selector": "b1",
+        "duration_ms": 500,
+        "params": {"files": "*chaos-probes*"},
+    }
+    run(tmp_path, "--workload produce --time-limit 3 --rate 5", flip)
+    assert (
+        "no file in the data directory of b1 matches" in (tmp_path / "runs/latest/history.jsonl").read_text()
+    )
