@@ -13,13 +13,14 @@ from typing import Any
 
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.history.history import History
+from ..harness.api.history.op_kinds import WRITE
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result, Verdict
 from ..harness.impact.evidence import get_kinds, get_main_phase
 from ..harness.impact.latency import get_percentile_ms
 from ..harness.impact.outages import find_gaps, summarize
 from ..harness.impact.service import collect_probes, collect_requests
-from ..harness.impact.traffic import WRITE, list_requests
+from ..harness.impact.traffic import list_requests
 
 NS_PER_MS = 1_000_000
 NS_PER_S = 1_000_000_000

@@ -102,12 +102,15 @@ class _Strike:
 class FailoverMeter:
     """Follows the leader of each log, from the first fault at whose start it is known."""
 
-    def __init__(self, cluster: Cluster, view: ClusterView, ops: Sequence[Op]) -> None:
+    def __init__(
+        self, cluster: Cluster, view: ClusterView, ops: Sequence[Op], kinds: Mapping[str, str]
+    ) -> None:
         self.is_slow = False
         """True once a takeover has come only because its fault was held."""
         self._cluster = cluster
         self._view = view
         self._ops = ops
+        self._kinds = kinds
         self._cuts: dict[str, StruckWrites] = {}
         """The writes since each cut that leads up to a crash, by its target."""
         self._first: dict[str, str] = {}
@@ -158,7 +161,7 @@ class FailoverMeter:
         if not leaders:
             return
         log, leader = next(iter(leaders.items()))
-        writes = StruckWrites(self._ops, leader, log if self._shards else "")
+        writes = StruckWrites(self._ops, leader, log if self._shards else "", self._kinds)
         if BEFORE_CRASH in value.get("params", ()):
             self._cuts[leader] = writes
             return

@@ -22,6 +22,7 @@ from ..api.durations import get_failover_ms
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import FaultKind, fault_kinds
 from ..api.history.history import HistoryWriter
+from ..api.history.op_kinds import KINDS
 from ..api.history.ops import NEMESIS
 from ..api.nemesis_settings import FAILOVER_TIMEOUT
 from ..api.schedule import BEFORE_CRASH, Fault, Schedule
@@ -114,6 +115,7 @@ class Injector:
         change_timeout_s: float = 60.0,
         simulated: bool = False,
         config: Mapping[str, Any] | None = None,
+        kinds: Mapping[str, str] = KINDS,
     ) -> None:
         self._view = view
         self._observer = None
@@ -160,7 +162,7 @@ class Injector:
         is_measured = (config or {}).get(FAILOVER_TIMEOUT.name) or any(
             each.condition in HOLDS for fault in schedule.faults for each in fault.conditions
         )
-        self.failovers = FailoverMeter(cluster, view, writer.ops) if is_measured else None
+        self.failovers = FailoverMeter(cluster, view, writer.ops, kinds) if is_measured else None
         self._waiter = ConditionWaiter(self.site, self._observer, self.failovers) if self._observer else None
         self.pacer = Pacer(schedule.faults, self._waiter)
         self.tolerance = None

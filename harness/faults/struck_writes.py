@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
-from ..api.history.ops import NEMESIS, READ_ONLY_FUNCTIONS, Op, Process
+from ..api.history.op_kinds import KINDS, WRITE, classify, has_only_polled
+from ..api.history.ops import NEMESIS, Op, Process
 
 
 class StruckWrites:
@@ -14,7 +15,7 @@ class StruckWrites:
     writing to another node than the leader.
     """
 
-    def __init__(self, ops: Sequence[Op], leader: str, shard: str) -> None:
+    def __init__(self, ops: Sequence[Op], leader: str, shard: str, kinds: Mapping[str, str] = KINDS) -> None:
         self.shard = shard
         self.began_s = self.acknowledged_s = ops[-1].time / 1e9
         self.at_leader_s: float | None = None
@@ -28,6 +29,7 @@ class StruckWrites:
         """The latest such error of another node."""
         self._ops = ops
         self._leader = leader
+        self._kinds = kinds
         self._read = len(ops)
         self._sent: set[Process] = set()
 
@@ -36,12 +38,13 @@ class StruckWrites:
 
     def update(self) -> None:
         for op in self._ops[self._read :]:
-            if op.process == NEMESIS or op.f in READ_ONLY_FUNCTIONS:
-                continue
             if op.type == "invoke":
-                self._sent.add(op.process)
-            elif op.process in self._sent and op.extra.get("shard", "") == self.shard:
-                self._record(op)
+                if op.process != NEMESIS and classify(op, self._kinds) == WRITE:
+                    self._sent.add(op.process)
+            elif op.process in self._sent:
+                self._sent.remove(op.process)
+                if op.extra.get("shard", "") == self.shard and not has_only_polled(op):
+                    self._record(op)
         self._read = len(self._ops)
 
     def _record(self, op: Op) -> None:

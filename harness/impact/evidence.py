@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from ..api import registry
 from ..api.checker import CheckContext
 from ..api.history.history import History
+from ..api.history.op_kinds import KINDS
 from ..api.impact import END_TO_END
 from ..api.probes import PROBE_INTERVAL, Wait
 from ..api.topology import make_client_host_names
@@ -17,7 +18,7 @@ from .latency import Samples
 from .outages import Backlog
 from .service import Evidence, collect_probes, collect_requests, list_faults, omit_start_up, sample_requests
 from .spans import Span, Spans
-from .traffic import KINDS, list_requests
+from .traffic import list_requests
 
 OUTPUT_CAPABILITIES = frozenset({"groups", "log-transactions"})
 

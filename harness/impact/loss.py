@@ -19,11 +19,11 @@ from ..api import registry
 from ..api.anomalies import Cause, get_anomaly_definition
 from ..api.failures import ACCEPT_AS, SIGNATURE
 from ..api.history.history import History
+from ..api.history.op_kinds import KINDS, WRITE
 from ..api.history.ops import Operation
 from ..api.impact import Bounds, FaultSpan, Impact, Loss, LostWrites
 from ..api.results import Anomaly, Result, Verdict
 from .spans import SECOND, Span, Spans, to_seconds
-from .traffic import KINDS, WRITE
 
 MIN_SURVIVORS = 10
 """So many surviving writes to a partition or shard show that it had stopped losing writes."""

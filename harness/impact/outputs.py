@@ -7,10 +7,11 @@ from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from ..api.history.history import History
+from ..api.history.op_kinds import PLAIN_PLANS, POLL, is_transfer
 from ..api.history.ops import Op, Operation
 from ..api.probes import Wait
 from .spans import Span, Spans
-from .traffic import PLAIN_PLANS, POLL, get_partition, is_transfer
+from .traffic import get_partition
 
 
 class Turn(NamedTuple):

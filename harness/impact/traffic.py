@@ -3,23 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple
+from typing import NamedTuple
 
+from ..api.history.op_kinds import READ, WRITE, classify, has_only_polled
 from ..api.history.ops import Operation
 from ..api.probes import Wait
-
-READ: Final = "read"
-WRITE: Final = "write"
-POLL: Final = "poll"
-"""A request for new records. It may succeed without any, and without reaching a server."""
-KINDS: Mapping[str, str] = (
-    dict.fromkeys(("read", "get", "scan", "view"), READ)
-    | dict.fromkeys(("write", "put", "add", "remove", "delete", "cas", "batch", "append"), WRITE)
-    | dict.fromkeys(("send", "enqueue", "txn", "transfer", "acquire"), WRITE)
-    | dict.fromkeys(("poll", "consume", "sink", "dequeue", "receive", "watch"), POLL)
-)
-PLAIN_PLANS: Final = (None, "commit", "work")
-"""With any other plan, the workload itself aborts the operation, or crashes or stalls its client."""
 
 
 class Request(NamedTuple):
@@ -32,16 +20,12 @@ def list_requests(operations: Iterable[Operation], end: int, kinds: Mapping[str,
     """Yield the reads and writes that began before `end`, except those that the workload disturbs."""
     for operation in operations:
         invoke, done = operation.invoke, operation.completion
-        name, kind = invoke.f, kinds.get(invoke.f)
-        if name == "txn":
-            kind = _classify_transaction(invoke.value)
-            name = "read-only txn" if kind == READ else name
-        if kind not in (READ, WRITE) or invoke.time >= end or invoke.extra.get("plan") not in PLAIN_PLANS:
+        kind = classify(invoke, kinds)
+        if kind not in (READ, WRITE) or invoke.time >= end or (done is not None and has_only_polled(done)):
             continue
+        name = "read-only txn" if (invoke.f, kind) == ("txn", READ) else invoke.f
         wait = Wait(get_partition(operation), invoke.time)
         if done is not None and done.type == "ok":
-            if is_transfer(done.value) and not done.value["inputs"]:
-                continue  # It has only polled.
             wait.done = done.time
         elif done is not None and done.type == "fail":
             wait.withdrawn = done.time
@@ -54,17 +38,3 @@ def get_partition(operation: Operation) -> str:
     if invoke.f == "send" and invoke.key is not None:
         return str(invoke.key)
     return str(invoke.extra.get("partition", ""))
-
-
-def is_transfer(value: Any) -> bool:
-    """Return True for the result of a pipeline's turn."""
-    return isinstance(value, dict) and "inputs" in value
-
-
-def _classify_transaction(steps: Any) -> str | None:
-    if not isinstance(steps, list | tuple):
-        return WRITE
-    names = {str(step[0]) for step in steps if isinstance(step, list | tuple) and step}
-    if names == {"poll"}:
-        return None
-    return READ if names == {"r"} else WRITE

@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ...api.history.history import History
+from ...api.history.op_kinds import KINDS, WRITE
 from ...api.history.ops import Operation
 from ...api.impact import Impact, Outage
 from ...api.results import Verdict
@@ -17,7 +18,7 @@ from ...api.spec import Spec
 from ...impact.outages import Backlog, clip, find_gaps, summarize
 from ...impact.service import collect_requests, sample_requests
 from ...impact.spans import SECOND, Span, Spans
-from ...impact.traffic import KINDS, WRITE, list_requests
+from ...impact.traffic import list_requests
 from ...run.checking.fault_windows import FaultWindow, effective_spans
 from ...run.checking.verdict import RunResult
 from ...run.planning.plan import resolve_plan

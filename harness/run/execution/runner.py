@@ -20,6 +20,7 @@ from ...api.cluster import ClientFactory, Cluster
 from ...api.deadlines import cancel_and_await_tasks
 from ...api.errors import UserError
 from ...api.history.history import HistoryWriter
+from ...api.history.op_kinds import KINDS
 from ...api.nemesis_settings import FAILOVER_REQUIRED
 from ...api.node import NodeEvent
 from ...api.pacer import RunPacer
@@ -248,6 +249,7 @@ class Runner:
             change_timeout_s=spec.config["membership.timeout.ms"] / 1000,
             simulated=run.simulated,
             config=spec.config,
+            kinds={**KINDS, **self._plan.workload.operation_kinds},
         )
 
 
