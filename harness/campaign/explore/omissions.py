@@ -88,19 +88,19 @@ def draft_suite(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Draft:
     """Return the suite that avoids every failure in `runs`.
 
     One workload meets every fault. To keep the suite short, each other one meets a kill, and one fault that
-    restarts nothing.
+    restarts nothing. It also takes over the faults that no workload before it could test.
     """
     draft = Draft()
     for workload in sorted(rows, key=lambda name: name not in STORING):
         _avoid_failures(draft, workload, rows[workload], [each for each in runs if each.workload == workload])
     _spare_relatives(draft, rows)
-    for at, (workload, settings) in enumerate(draft.settings.items()):
+    for workload, settings in draft.settings.items():
         faults = [each for each in rows[workload].faults if not draft.omits(workload, each)]
-        if at:
-            disturbance = next((each for each in DISTURBANCES if each in faults), None)
-            faults = [each for each in faults if each in (CALM, "kill", disturbance)]
+        disturbance = next((each for each in DISTURBANCES if each in faults), None)
+        tested = {each.fault for each in draft.entries}
         for fault in faults:
-            _confirm(draft, Request(workload, fault, settings), runs)
+            if fault in (CALM, "kill", disturbance) or fault not in tested:
+                _confirm(draft, Request(workload, fault, settings), runs)
     return draft
 
 

@@ -114,6 +114,19 @@ def test_fault_that_fails_a_workload_is_omitted_in_its_relatives():
     assert ("set", "partition") in tests
 
 
+@pytest.mark.parametrize(("inconclusive", "heir"), [(["set"], "register"), (["set", "register"], "lock")])
+def test_fault_that_is_inconclusive_in_one_workload_goes_to_the_next(inconclusive, heir):
+    faults = ("stop", "pause")
+    runs = [
+        Cell(workload=workload, fault=fault, status="unknown" if is_unknown else "passed")
+        for workload in ROWS
+        for fault in FAULTS
+        for is_unknown in [workload in inconclusive and fault in faults] * 2
+    ]
+    tests = list_tests(draft_suite(ROWS, runs))
+    assert {each for each in tests if each[1] in faults} == {(heir, fault) for fault in faults}
+
+
 def test_fault_is_kept_if_the_same_run_fails_without_it():
     draft = settle(lambda run: run.workload == "set" and run.fault != "none")
     assert [(each.workload, each.cell.fault, each.faults) for each in draft.omissions] == [
