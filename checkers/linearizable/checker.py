@@ -42,6 +42,7 @@ from ...harness.api.history.history import History
 from ...harness.api.history.integers import sort_and_deduplicate
 from ...harness.api.history.pairs import is_pair, make_hashable
 from ...harness.api.history.successors import SUCCESSOR_OF, get_original_process_id
+from ...harness.api.impact import AFTERMATH_NS
 from ...harness.api.registry import is_adapter_file_path
 from ...harness.api.results import Anomaly, Result, Verdict, add_checked_results, add_note, add_violations
 from ...harness.api.settings import Scope
@@ -429,7 +430,9 @@ def _apply_initial_state(kind: Model, context: CheckContext) -> Model:
 
 
 def _list_faults(history: History) -> Spans:
-    return Spans((each.earliest_start, each.end or history.end_ns) for each in find_fault_intervals(history))
+    """Return the times in which a fault may have lost a write."""
+    faults = find_fault_intervals(history)
+    return Spans((each.earliest_start, (each.end or history.end_ns) + AFTERMATH_NS) for each in faults)
 
 
 def _check_keys(

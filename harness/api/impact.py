@@ -15,6 +15,9 @@ from .settings import Value
 END_TO_END = "end-to-end"
 NO_READS = "the main phase has no read operation"
 """The value in `Impact.unmeasured` for a run without reads. Stored runs have it, so it must not change."""
+AFTERMATH_NS = 15 * 10**9
+"""How long after its end a fault may still lose writes. Redis Sentinel takes 10 s to demote a leader."""
+
 MAX_MEASURES = 3
 """The number of measures that a workload may add."""
 MAX_CPU_WAIT_SHARE = 0.5

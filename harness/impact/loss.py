@@ -1,7 +1,8 @@
 """Counts the acknowledged writes that the checkers found lost, and assigns them to faults.
 
 A write was lost between its last successful read and the first proof that it was gone. Any fault in that
-window may have lost it, so each figure of one fault has bounds, which hold for every such assignment.
+window may have lost it, and so may one that had just ended. Each figure of one fault therefore has bounds,
+which hold for every such assignment.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from ..api.failures import ACCEPT_AS, SIGNATURE
 from ..api.history.history import History
 from ..api.history.op_kinds import KINDS, WRITE
 from ..api.history.ops import Operation
-from ..api.impact import Bounds, FaultSpan, Impact, Loss, LostWrites
+from ..api.impact import AFTERMATH_NS, Bounds, FaultSpan, Impact, Loss, LostWrites
 from ..api.results import Anomaly, Result, Verdict
 from .spans import SECOND, Span, Spans, to_seconds
 
@@ -58,7 +59,7 @@ def add_loss(
     lost = sorted(_list_lost(tally, writes, history, episodes), key=lambda write: write[:2])
     sizes = Counter(write.suspects for write in lost)
     if untimed := tally.total - len(lost):
-        sizes[_find_suspects(episodes, 0, history.end_ns)] += untimed
+        sizes[_find_suspects(episodes, 0, 0, history.end_ns)] += untimed
     most = _sum_by_suspect(sizes)
     largest = ceil(_compute_least_share(sizes))
     loss = Loss(
@@ -129,15 +130,19 @@ def _list_lost(
     times = {index: event.time for index, event in history.get_events(cited).items()}
     for index, windows in tally.windows.items():
         write = writes[index]
+        acknowledged = (write.completion or write.invoke).time
         for kept, gone in windows:
-            start = max(write.start, times.get(kept, 0))
-            suspects = _find_suspects(episodes, start, times[gone] if gone else history.end_ns)
-            yield _Write((write.completion or write.invoke).time, index, suspects)
+            start, end = max(write.start, times.get(kept, 0)), times[gone] if gone else history.end_ns
+            yield _Write(acknowledged, index, _find_suspects(episodes, acknowledged, start, end))
 
 
-def _find_suspects(episodes: Sequence[Span], start: int, end: int) -> range:
-    """Return the faults that were active in a window, or else the last one before it."""
+def _find_suspects(episodes: Sequence[Span], acknowledged: int, start: int, end: int) -> range:
+    """Return the faults that may have lost a write in a window, or else the last one before it."""
     first = bisect_left(episodes, start, key=lambda episode: episode.end)
+    previous = bisect_right(episodes, start, key=lambda episode: episode.start) - 1
+    # After the heal, a deposed leader may acknowledge and serve writes that it drops when it rejoins.
+    if previous >= 0 and episodes[previous].start <= acknowledged:
+        first = previous if start <= episodes[previous].end + AFTERMATH_NS else first
     last = bisect_right(episodes, end, key=lambda episode: episode.start) - 1
     return range(min(first, last), last + 1)
 

@@ -26,12 +26,17 @@ STALE, LOST = "nonlinearizable:register.stale-read", "nonlinearizable:register.l
 
 
 def check(steps, *accepted, checker="linearizable", problems=()):
-    """Check steps such as `w1`, `r1`, `r` (null), `c1,2` and `kill`. A `/` changes to a new key."""
-    writer = HistoryWriter(None, lambda: len(writer.ops))
-    key = 0
+    """Check steps such as `w1`, `r1`, `r` (null), `c1,2` and `kill`. A `/` changes to a new key.
+
+    `+9` waits for nine seconds.
+    """
+    writer = HistoryWriter(None, lambda: waited_s * 10**9 + len(writer.ops))
+    key = waited_s = 0
     for number, step in enumerate(steps.split()):
         if step == "/":
             key += 1
+        elif step[0] == "+":
+            waited_s += int(step)
         elif step == "kill":
             for f, kind in ((f, kind) for f in ("kill", "restart") for kind in ("invoke", "ok")):
                 writer.append(NEMESIS, kind, f, value={"fault": number, "targets": ["n1"]})
@@ -83,10 +88,15 @@ def test_the_check_goes_on_after_any_accepted_violation(first):
 
 
 def test_possible_losses_between_faults_can_be_accepted_alone():
-    calm = "kill w1 w2 r1 w3 r3"
+    calm = "kill +16 w1 w2 r1 w3 r3"
     assert not list_rejected(calm, f"{LOST}@none")
     assert not list_rejected(calm, f"{LOST}@kill")
     assert list_rejected(f"{calm} kill r w4", STALE, f"{LOST}@none") == {f"{LOST}@kill"}
+
+
+@pytest.mark.parametrize("seconds", [0, 10])
+def test_a_loss_soon_after_a_heal_is_not_one_without_faults(seconds):
+    assert list_rejected(f"kill +{seconds} w1 w2 r1 w3 r3", STALE, f"{LOST}@none") == {f"{LOST}@kill"}
 
 
 @pytest.mark.parametrize(("steps", "verdict"), [("w1 w2 r1 w3 r3", "invalid"), ("w1 w2 r2 r1", "unknown")])

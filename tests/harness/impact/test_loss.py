@@ -15,8 +15,11 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import FINAL_MARKER, Op
 from chaos_harness.harness.api.impact import FaultSpan, Impact
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
+from chaos_harness.harness.api.schedule import Fault, Schedule
+from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.impact.loss import add_loss
 from chaos_harness.harness.run.checking.signatures import sign_results
+from chaos_harness.harness.run.execution.execute import execute_spec
 from tests.seeds import examples
 
 END = 30
@@ -81,6 +84,15 @@ def test_overlapping_faults_count_as_one():
 
 def test_a_loss_that_outlasts_its_fault_still_belongs_to_it():
     assert [each.lost for each in lose(range(50, 150), ((5, 10), (20, 22))).faults] == [(100, 100), (0, 0)]
+
+
+@pytest.mark.parametrize(
+    ("write", "read", "first"),
+    [(101, 101, 1), (101, 200, 1), (70, 102, 1), (101, 260, 0), (260, 260, 0), (20, 102, 0)],
+)
+def test_a_deposed_leader_may_acknowledge_and_serve_a_write_after_the_heal(write, read, first):
+    impact = lose([write], ((5, 10), (28, 29)), [(read, 299)])
+    assert [each.lost for each in impact.faults] == [(0, first), (1 - first, 1)]
 
 
 def test_scattered_losses_add_up():
@@ -156,7 +168,10 @@ def test_bounds_hold_for_every_assignment_of_writes_to_faults(delays):
     suspects = {}
     for n, (kept, gone) in windows.items():
         begun = [f for f, (start, _) in enumerate(FAULTS) if start * 10 <= gone]
-        suspects[n] = [f for f in begun if FAULTS[f][1] * 10 >= kept] or begun[-1:] or [None]
+        ends = [end * 10 for _, end in FAULTS]
+        for f in [f for f in begun if FAULTS[f][0] * 10 <= kept][-1:]:
+            ends[f] += 150 if FAULTS[f][0] * 10 <= n else 0
+        suspects[n] = [f for f in begun if ends[f] >= kept] or begun[-1:] or [None]
     impact = lose(list(windows), FAULTS, list(windows.values()))
     counts, seconds, shares = [], [], []
     for chosen in product(*suspects.values()):
@@ -272,7 +287,10 @@ def test_true_loss_of_each_fault_is_within_its_bounds(checker, depths, seed, rea
 @pytest.mark.parametrize("checker", CHECKERS)
 def test_harmless_faults_do_not_divide_a_loss_that_reads_can_date(checker):
     impact, lost, _ = simulate(checker, (0, 0, 0, 99, 0), seed=1, unknown=0)
-    assert [each.lost for each in impact.faults] == [(each, each) for each in lost]
+    # Only the writes since the third fault began may be its loss too.
+    shared = impact.faults[2].lost.high
+    bounds = [(0, 0), (0, 0), (0, shared), (lost[3] - shared, lost[3]), (0, 0)]
+    assert [each.lost for each in impact.faults] == bounds
     assert impact.loss.longest_s == pytest.approx(20, abs=1)
 
 
@@ -324,3 +342,14 @@ def test_a_sibling_that_comes_back_is_not_lost():
     recorder.call(3, "final-get", "x", None, [1])
     result = recorder.check("siblings", **{"siblings.quorum": True})
     assert (result.verdict, recorder.measure([result]).loss.writes) == ("invalid", 0)
+
+
+@pytest.mark.long
+def test_slow_periods_before_a_power_loss_leave_most_of_its_loss_certain():
+    faults = [
+        Fault(at_ms=at, duration_ms=500, kind="slow", selector="all") for at in (2000, 4000, 6000, 8000)
+    ]
+    faults.append(Fault(at_ms=10_000, duration_ms=500, kind="power", selector="all"))
+    spec = Spec(workload="produce", schedule=Schedule(faults=tuple(faults)), time_limit_ms=16_000, rate=30)
+    low, high = execute_spec(spec, root=None).result.impact.loss.bounds_s
+    assert 7 < low <= high < 11
