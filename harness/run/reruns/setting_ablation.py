@@ -24,7 +24,8 @@ from ..stored import store
 from ..stored.outcome import Outcome
 from ..stored.stored_code import describe_stored_code
 
-MAX_CONTROL_RUNS = 3
+MAX_CONTROL_RUNS = 8
+"""Anomalies share the runs with the same settings. Those that need a further run stay unconfirmed."""
 
 AnomaliesByName = Mapping[str, Anomaly]
 
@@ -127,21 +128,19 @@ class _ControlRuns:
         self._plan = plan
         self._found: dict[str, RunResult | None] = {}
         self.unconfirmed: list[str] = []
-        """The names of the anomalies whose control run was inconclusive."""
+        """The names of the anomalies whose control run was inconclusive or could not be made."""
 
     def retest_safely(self, suspect: Anomaly) -> Anomaly | None:
         """Rerun the test, changing the settings suspected of causing an anomaly to safe values one by one,
         until the anomaly disappears or no suspected setting remains.
 
-        Return the anomaly with its updated blame, or None if a control run was inconclusive.
+        Return the anomaly with its updated blame, or None if a control run gave no answer.
         """
         safe: dict[str, Any] = {}
         while (choice := suspect.permitted_by) and choice.safe is not None and choice.setting not in safe:
             safe[choice.setting] = choice.safe
             result = self._run_with_safe_settings(safe)
-            if result is None:
-                return None
-            if (found := _index_anomalies(result)) is None:
+            if result is None or (found := _index_anomalies(result)) is None:
                 self.unconfirmed.append(suspect.name)
                 return None
             if suspect.name not in found:

@@ -97,8 +97,23 @@ def test_a_safe_value_that_the_rest_does_not_allow_leaves_it_as_it_is(
 
     plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
     monkeypatch.setattr(execute, "execute_and_check_planned_run", refuse)
-    [left] = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result.anomalies
-    assert left == lost(SIZE)
+    result = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result
+    assert (result.anomalies, result.unconfirmed) == ([lost(SIZE)], ("lost-write",))
+
+
+@pytest.mark.parametrize("is_same_setting", [True, False])
+def test_only_anomalies_beyond_the_last_control_run_are_unconfirmed(
+    is_same_setting: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    found = [
+        msgspec.structs.replace(lost(SIZE if is_same_setting else UnsafeSetting(f"s{n}", 0, 1)), name=f"a{n}")
+        for n in range(setting_ablation.MAX_CONTROL_RUNS + 1)
+    ]
+    monkeypatch.setattr(setting_ablation, "repeat_with_settings", lambda *_: RunResult(verdict=Verdict.VALID))
+    plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
+    result = setting_ablation.test_suspected_settings(plan, outcome(*found)).result
+    untested = [each.name for each in result.anomalies if each.weighed is None]
+    assert (len(untested), list(result.unconfirmed or ())) == (0 if is_same_setting else 1, untested)
 
 
 @pytest.mark.parametrize("verdict", [Verdict.UNKNOWN, Verdict.VALID])
