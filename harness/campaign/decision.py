@@ -43,6 +43,8 @@ class Requirements(msgspec.Struct, frozen=True, kw_only=True):
     """Whether that includes runs in which only an overload excuses an anomaly, if none is expected."""
     allow_unrecovered: bool = False
     """Whether that includes runs in which the system did not recover."""
+    allow_unchecked: bool = True
+    """Whether that includes runs that are `unknown` for another reason than too little activity."""
 
 
 def require_no_recurrence(
@@ -55,6 +57,8 @@ def require_no_recurrence(
         allow_unknown=seeds,
         allow_unproven=False,
         allow_unrecovered=allow_unrecovered,
+        # Faults that may prevent the recovery may also prevent the final reads.
+        allow_unchecked=allow_unrecovered,
     )
 
 
@@ -184,6 +188,9 @@ def _find_gaps(runs: Sequence[RunLine], required: Requirements) -> Iterator[Obje
     if not required.allow_unrecovered and (run := next((run for run in runs if run.unrecovered), None)):
         reason = describe_unrecovered_run(f"with seed {run.seed}", run.reason)
         yield Objection("unrecovered", Verdict.UNKNOWN, reason)
+    if not required.allow_unchecked and (run := next((run for run in unknown if not run.thin), None)):
+        reason = f"the run with seed {run.seed} was inconclusive: {run.reason}"
+        yield Objection("inconclusive", Verdict.UNKNOWN, reason)
 
 
 def _find_mismatches(
@@ -213,7 +220,7 @@ def _find_mismatches(
     for name in sorted(doubtful):
         reason = (
             f"{name} may have another cause than the expected anomalies, because a run with the safe setting "
-            f"was inconclusive: expect 'may {name}' to allow it anyway"
+            f"was inconclusive or not possible: expect 'may {name}' to allow it anyway"
         )
         yield Objection("unproven", Verdict.UNKNOWN, reason)
 

@@ -101,6 +101,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """
     unrecovered: bool = False
     """True if a node exited or the cluster did not recover, which may hide a loss."""
+    thin: bool | msgspec.UnsetType = msgspec.UNSET
+    """True if the run is `unknown` only because too little happened in it."""
     waived: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names or signatures of the anomalies that `--accept flaw:NAME` has waived."""
     advice: tuple[AdviceEntry, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -108,7 +110,7 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because an overloaded machine can explain them."""
     unconfirmed: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
-    """The names of the anomalies whose control run with the safe setting was inconclusive."""
+    """The names of the anomalies whose control run with the safe setting was inconclusive or not possible."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that the run did not show."""
     impact: Impact | msgspec.UnsetType = msgspec.UNSET
@@ -157,6 +159,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         drawn=result.drawn,
         reached=dict(outcome.reached),
         unrecovered=_may_hide_loss(result),
+        thin=result.is_thin or msgspec.UNSET,
         waived=tuple(dict.fromkeys(map(identify_anomaly, waived))) or msgspec.UNSET,
         advice=tuple(list_advice(result.results)) or msgspec.UNSET,
         unproven=result.unproven,

@@ -24,6 +24,8 @@ OUT_OF_TIME = "out-of-time"
 """The code of the problem that the budget has ended a run."""
 RECOVERY_TIMEOUT = "recovery-timeout"
 """The code of the problem that the cluster did not become healthy after all faults were healed."""
+NOT_REACHED = "subject-not-reached"
+"""The code of the problem that a run did not reach the situation that it tests."""
 NODE_EXITED = "node-exited"
 """The code of the problem that a node has exited or does not start, and that the system is not proven
 at fault.

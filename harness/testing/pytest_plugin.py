@@ -211,10 +211,10 @@ class Chaos:
 
         `spec` is JSON text (as written by `chaos shrink`), a run directory, or a `Spec` from
         `harness.testing.strategies`. On a non-deterministic backend, use `times` to repeat the run until it
-        fails. An `unknown` verdict does not fail the test, because a minimized run has too few operations to
-        be `valid`, unless the system does not recover in a stored test. If a simulated failure was recorded
-        by another build of chaos and does not recur, nearby seeds and timings are tried. The test then passes
-        with a warning.
+        fails. A stored test may be `unknown` only for too little activity, because a minimized run has too
+        few operations to be `valid`. A `Spec` may also be `unknown` for other reasons. If a simulated
+        failure was recorded by another build of chaos and does not recur, nearby seeds and timings are tried.
+        The test then passes with a warning.
         """
         __tracebackhide__ = True
         from ..api.spec import Spec

@@ -16,6 +16,9 @@ import series
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.decision import decide, require_no_recurrence
+from chaos_harness.harness.campaign.runs import summarize_run
+from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.former_defaults import get_former_defaults
 from chaos_harness.harness.run.planning.plan import list_declared_settings, resolve_plan
 from tests.warm_start import forked_chaos
@@ -47,6 +50,22 @@ def test_shrunk_failures_recur(folder, tmp_path):
     if series.is_recorded_environment():
         runs = {series.fingerprint_run(path.parent) for path in tmp_path.rglob("result.json")}
         assert runs == set(recorded.values()), "add the changed default to former_defaults.toml"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("name", "fix"),
+    [
+        ("0.12/failures/test_counter_under_in_counter_of_quorum", {"counter.style": None}),
+        ("0.12/failures/test_lost_write_in_write_once_of_quorum", {"commitlog.sync": "batch"}),
+    ],
+)
+def test_a_shrunk_failure_passes_once_it_is_fixed(name, fix):
+    spec = msgspec.json.decode(runpy.run_path(RELEASED / f"{name}.py")["SPEC"], type=Spec)
+    settings = {key: value for key, value in (spec.settings | fix).items() if value is not None}
+    run = summarize_run(execute_spec(msgspec.structs.replace(spec, settings=settings), root=None))
+    decision = decide([run], require_no_recurrence(()))
+    assert decision.verdict == "valid", decision.reason
 
 
 @pytest.mark.long

@@ -8,9 +8,7 @@ from ...api.history.history import History
 from ...api.node import NodeEvent
 from ...api.wall_time import WallTime, find_absences
 from ..planning.plan import Plan
-from ..recording import Problem
-
-NOT_REACHED = "subject-not-reached"
+from ..recording import NOT_REACHED, Problem
 
 
 def find_unseen_expiries(plan: Plan, events: Sequence[NodeEvent], history: History) -> Iterator[Problem]:

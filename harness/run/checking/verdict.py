@@ -58,6 +58,7 @@ from ..recording import (
     ENDED_EARLY,
     HEAL_TIMEOUT,
     NODE_EXITED,
+    NOT_REACHED,
     READS_SKIPPED,
     RECOVERY_TIMEOUT,
     Phases,
@@ -87,6 +88,11 @@ UNRECOVERED: Final = (RECOVERY_TIMEOUT, STILL_FAILING, UNPROVEN + FAILED_RECOVER
 """The codes of the problem that the cluster did not recover."""
 _CONSEQUENCES: Final = (RECOVERY_TIMEOUT, STILL_FAILING, "final-timeout", "heal-unverified")
 """The codes of the problems that a failure which ended the run explains."""
+_LITTLE_ACTIVITY: Final = frozenset(
+    {"too-few-operations", "no-fault-scheduled", "no-fault-effective", "no-overlap", "no-failover"}
+    | {"request-not-sent", "links-unused", NOT_REACHED}
+)
+"""The codes which say that too little happened in a run, and not that its check is incomplete."""
 
 
 class RunResult(msgspec.Struct, kw_only=True):
@@ -170,7 +176,7 @@ class RunResult(msgspec.Struct, kw_only=True):
     unproven: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names of the anomalies that are not reported, because the overload can explain them."""
     unconfirmed: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
-    """The names of the anomalies whose control run with the safe setting was inconclusive."""
+    """The names of the anomalies whose control run with the safe setting was inconclusive or not possible."""
     masked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The signatures of the wrong replies that are only remarks until the anomalies are accepted."""
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -183,6 +189,18 @@ class RunResult(msgspec.Struct, kw_only=True):
         """What held according to the first checker, which is the workload's own, or an empty string."""
         is_proven = self.verdict is Verdict.VALID and not (self.unread_because or self.unchecked)
         return self.held.get(self.results[0].checker, "") if self.held and is_proven else ""
+
+    @property
+    def is_thin(self) -> bool:
+        """True if the run is `unknown` only because too little happened in it."""
+        codes = {*self.reason_codes} - {"other"} | {problem.code for problem in self.problems}
+        return (
+            self.verdict is Verdict.UNKNOWN
+            and codes <= _LITTLE_ACTIVITY
+            and all(each.thin for each in self.results if each.verdict is Verdict.UNKNOWN)
+            # An acknowledged record that was never read may be lost.
+            and all(anomaly.name != "unseen" for each in self.results for anomaly in each.anomalies)
+        )
 
     @property
     def is_unrecovered(self) -> bool:

@@ -133,8 +133,9 @@ def test_only_a_budget_may_omit_seeds(runs, required):
     assert decide(runs, replace(required, seeds=4), doubts=["interrupted"]).verdict is not VALID
 
 
-GOOD, IDLE, LOST = make_run(), sketch_run(UNKNOWN, "idle"), make_run(find("lost-write", "acks"))
-STUCK = replace(IDLE, unrecovered=True)
+GOOD, LOST = make_run(), make_run(find("lost-write", "acks"))
+IDLE = sketch_run(UNKNOWN, "idle", thin=True)
+STUCK = sketch_run(UNKNOWN, "down", unrecovered=True)
 BOTH = make_run(find("lost-write", "acks"), find("duplicate", "acks"))
 LOSS = ("lost-write",)
 DECLARED = Coverage(declared={"split": "split"})
@@ -182,3 +183,32 @@ def test_an_expected_anomaly_does_not_hide_a_failed_recovery_that_it_cannot_expl
     result = RunResult(verdict=INVALID, results=(checked,), problems=(Problem("down", code=STILL_FAILING),))
     run = summarize_run(Outcome(Spec(), result, None))
     assert decide([run], Requirements(expect=(name,))).verdict is verdict
+
+
+def doubt(**fields):
+    return Result(checker="log", verdict=UNKNOWN, reason="why", **fields)
+
+
+@pytest.mark.parametrize(
+    ("checked", "problem", "codes", "verdict"),
+    [
+        (doubt(thin=True), None, ("too-few-operations", "no-fault-scheduled", "other"), VALID),
+        (Result(checker="log", verdict=VALID), "no-failover", ("no-failover",), VALID),
+        (doubt(thin=True), "final-timeout", ("final-timeout", "other"), UNKNOWN),
+        (doubt(thin=True, reason_code="no-final-read"), None, ("no-final-read",), UNKNOWN),
+        (doubt(), "checker-error", ("checker-error", "too-few-operations", "other"), UNKNOWN),
+        (doubt(), None, ("too-few-operations", "other"), UNKNOWN),
+        (doubt(thin=True), "", ("other",), UNKNOWN),
+        (
+            doubt(thin=True, anomalies=(Anomaly(name="unseen", summary="", ops=(), allowed=True),)),
+            None,
+            ("other",),
+            UNKNOWN,
+        ),
+    ],
+)
+def test_a_replay_may_be_unknown_only_for_too_little_activity(checked, problem, codes, verdict):
+    problems = () if problem is None else (Problem("why", code=problem),)
+    result = RunResult(verdict=UNKNOWN, results=(checked,), problems=problems, reason_codes=codes)
+    run = summarize_run(Outcome(Spec(), result, None))
+    assert decide([run], require_no_recurrence(())).verdict is verdict
