@@ -236,7 +236,7 @@ def describe_time_scale(impacts: Iterable[Impact]) -> str:
     impacts = list(impacts)
     sentences = []
     if any(each.simulated for each in impacts):
-        sentences.append("Simulated times compare settings, and do not predict those of a real cluster.")
+        sentences.append("The times are simulated.")
     timeouts = dict.fromkeys(f"{name}={ms}" for each in impacts for name, ms in each.timeouts.items())
     if timeouts:
         sentences.append(f"These timeouts are shorter than the product's defaults: {', '.join(timeouts)}.")

@@ -128,7 +128,7 @@ class _ControlRuns:
         self._plan = plan
         self._found: dict[str, RunResult | None] = {}
         self.unconfirmed: list[str] = []
-        """The names of the anomalies whose control run was inconclusive or could not be made."""
+        """The names of the anomalies whose control run was inconclusive or over the limit."""
 
     def retest_safely(self, suspect: Anomaly) -> Anomaly | None:
         """Rerun the test, changing the settings suspected of causing an anomaly to safe values one by one,
@@ -140,6 +140,8 @@ class _ControlRuns:
         while (choice := suspect.permitted_by) and choice.safe is not None and choice.setting not in safe:
             safe[choice.setting] = choice.safe
             result = self._run_with_safe_settings(safe)
+            if result is None and _make_key(safe) in self._found:
+                return None  # The test rules the safe value out, so no machine or budget could confirm it.
             if result is None or (found := _index_anomalies(result)) is None:
                 self.unconfirmed.append(suspect.name)
                 return None
@@ -151,10 +153,14 @@ class _ControlRuns:
 
     def _run_with_safe_settings(self, safe: Mapping[str, Any]) -> RunResult | None:
         """Return the result with the `safe` settings, or None if the run is rejected or over the limit."""
-        asked = repr(sorted(safe.items()))
+        asked = _make_key(safe)
         if asked not in self._found and len(self._found) < MAX_CONTROL_RUNS:
             self._found[asked] = repeat_with_settings(self._plan, {**self._plan.spec.settings, **safe})
         return self._found.get(asked)
+
+
+def _make_key(settings: Mapping[str, Any]) -> str:
+    return repr(sorted(settings.items()))
 
 
 def _index_anomalies(result: RunResult) -> AnomaliesByName | None:

@@ -98,7 +98,7 @@ def test_a_safe_value_that_the_rest_does_not_allow_leaves_it_as_it_is(
     plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
     monkeypatch.setattr(execute, "execute_and_check_planned_run", refuse)
     result = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result
-    assert (result.anomalies, result.unconfirmed) == ([lost(SIZE)], ("lost-write",))
+    assert (result.anomalies, result.unconfirmed) == ([lost(SIZE)], msgspec.UNSET)
 
 
 @pytest.mark.parametrize("is_same_setting", [True, False])
