@@ -88,7 +88,7 @@ def count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -
 
     Clients that are away have no operations, so such a fault counts if an operation follows it. A killed node
     is down for longer than its window, so a kill also counts if an operation failed while it was being
-    confirmed, or overlaps the restart.
+    confirmed, or overlaps the restart. A graceful stop also counts while the node shuts down.
     """
     if not windows:
         return 0
@@ -103,7 +103,7 @@ def count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -
 
     away = {get_fault_index_in_schedule(op.value) for op in history.injected_faults if op.f == AWAY}
     felt = {w.fault for w in windows if overlaps(w.start_ns, None if w.fault in away else w.end_ns)}
-    for action in _list_actions(history, "restart"):
+    for action in _list_actions(history, "restart", "stop"):
         if overlaps(action.start_ns, action.end_ns):
             felt.add(action.fault)
     kills = (name for name, kind in fault_kinds().items() if kind.leaves == "stopped")
