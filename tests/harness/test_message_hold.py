@@ -14,7 +14,7 @@ CUT = Fault(at_ms=200, kind="partition", selector="b2", duration_ms=6_000, param
 
 
 def build_spec(*faults, **options):
-    settings = {"produce.partitions": 1, "replica.lag.time.max.ms": 500}
+    settings = {"produce.partitions": 1, "replica.lag.time.max.ms": 500, "probe.interval.ms": 0}
     return Spec(
         workload="produce",
         rate=10.0,

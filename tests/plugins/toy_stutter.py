@@ -26,6 +26,7 @@ class Stutter(FaultKind):
     needs = frozenset({"pause"})
     parameters = (Parameter("period_ms", 200.0, "The time between two pauses.", minimum=10, label="{} ms"),)
     begins = "{who} begin{s} to stutter"
+    label = "{who} stuttering"  # in a list of faults: "n1 stuttering for 5.0 s"
     ends = "{who} run{s} smoothly again"
 
     async def begin(self, fault: ActiveFault) -> Evidence:

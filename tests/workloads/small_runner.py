@@ -55,6 +55,9 @@ class System:
     async def create_queues(self, cluster: Any, names: Any, config: Mapping[str, Any]) -> None:
         return None
 
+    def list_shards(self) -> tuple[str, ...]:
+        return ()
+
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
         return self.capabilities
 

@@ -59,7 +59,7 @@ def test_takes_effect_and_uses_its_own_text() -> None:
         "n1 runs smoothly again",
     )
     [band] = build_timeline_bars_for_faults(history.faults, history.end_ns // 1_000)
-    assert band.label == "stutter 100 ms leader → n1"
+    assert band.label == "leader n1 stuttering for 1.0 s"
 
 
 def test_a_nemesis_uses_it() -> None:

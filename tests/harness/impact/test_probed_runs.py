@@ -69,7 +69,8 @@ def test_figures_agree_with_the_definitions(tmp_path, system, workload):
         waits = [(unit, acked, visible) for unit, _, acked, visible in inputs] + naive.follow_outputs(stored)
         waits = [(unit, min(start, done or start), done) for unit, start, done in waits]
         limit = round(impact["start_s"] * 1000) + 10_000
-        lengths = naive.list_outages(to_ticks(waits), int(fault["start_s"] * 1000), limit, tick=10)
+        first_result = min(int(done) for _, _, done in waits if done)
+        lengths = naive.list_outages(to_ticks(waits), first_result, limit, tick=10)
         low, high = (impact["reads"][key] for key in ("longest_s", "longest_at_most_s"))
         longest = max([*lengths, longest]) / 1000
         assert low - 1.02 <= longest <= (high or longest) + 0.02

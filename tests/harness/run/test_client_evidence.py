@@ -6,6 +6,7 @@ import pytest
 
 from chaos_harness.harness.api.client_reports import report_reply
 from chaos_harness.harness.api.failures import STALL, Failure
+from chaos_harness.harness.api.probes import without_probes
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.failure_results import review_stalls
@@ -26,9 +27,8 @@ def run(monkeypatch, make_error, **options):
         return create(*arguments, **fields)
 
     monkeypatch.setattr(consumer, "Record", create_or_raise)
-    return execute_spec(
-        Spec(workload="produce", nemesis="none", time_limit_ms=2_000, **options), root=None
-    ).result
+    spec = Spec(workload="produce", nemesis="none", time_limit_ms=2_000, **options)
+    return execute_spec(without_probes(spec), root=None).result
 
 
 def report():

@@ -46,7 +46,8 @@ def run(monkeypatch):
         with monkeypatch.context() as patch:
             for install in changes:
                 install(patch, state)
-            spec = Spec(workload=workload, settings=settings or {}, **options)
+            # The changes are made in the client library, and must meet the workload and not the probes.
+            spec = Spec(workload=workload, settings={"probe.interval.ms": 0, **(settings or {})}, **options)
             result = execute_spec(spec, root=None).result
         print(result.reason, [each.summary for each in result.anomalies])
         return {each.name for each in result.anomalies if not each.allowed} or {result.verdict}

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.wire_protocol import Feature
-from chaos_harness.harness.campaign.explore import survey
+from chaos_harness.harness.campaign.explore import short_runs, survey
 from chaos_harness.harness.cli.group import chaos
 
 pytestmark = pytest.mark.real
@@ -57,7 +57,7 @@ def test_run_mentions_its_copies(invoke):
 
 def test_search_begins_with_short_runs_and_prints_what_accepts_its_finding(invoke, monkeypatch):
     monkeypatch.setattr(survey, "MAIN_WORKLOADS", ("write-once", "counter"))
-    monkeypatch.setattr(survey, "CALM_MS", 1_000)
+    monkeypatch.setattr(short_runs, "CALM_MS", 1_000)
     # With --keep, no search of crash states can find the loss first.
     search = json.loads(invoke("explore --set fatal=FORGET --fail-fast --jobs 1 --keep kept --json").stdout)
     statuses = {(each["workload"], each["fault"]): each["status"] for each in search["survey"]}

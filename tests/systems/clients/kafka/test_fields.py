@@ -51,7 +51,7 @@ def test_a_changed_field_is_named(change, defects):
 
 
 def run(workload, settings=None):
-    settings = {"final.contract": False, **(settings or {})}
+    settings = {"final.contract": False, "probe.interval.ms": 0, **(settings or {})}
     spec = Spec(workload=workload, nemesis="none", time_limit_ms=2_000, settings=settings)
     return {each.data.get("signature", each.name) for each in execute_spec(spec, root=None).result.anomalies}
 
