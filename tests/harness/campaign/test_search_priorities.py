@@ -153,7 +153,7 @@ def test_a_reduction_does_not_replace_a_finding_with_another_cause(monkeypatch, 
     job = reduction_job.ReductionJob(
         spec=Spec(),
         root="",
-        repertoire=None,
+        repertoire=SimpleNamespace(nodes=3),
         timing=SimpleNamespace(estimate_s=lambda _: 5),
         batch=((KILL,),),
         sighting=sight(flaws),
