@@ -147,3 +147,28 @@ def test_damage_spares_the_files_of_the_probes(tmp_path):
     assert (
         "no file in the data directory of b1 matches" in (tmp_path / "runs/latest/history.jsonl").read_text()
     )
+
+
+@pytest.mark.real
+@pytest.mark.campaign
+@pytest.mark.parametrize(
+    ("system", "workload"),
+    [
+        *(("etcd", name) for name in ("lock", "watch")),
+        *(
+            ("postgres", name)
+            for name in ("append", "bank", "causal", "long-fork", "txn-lost-update", "wr", "write-skew")
+        ),
+    ],
+)
+def test_outage_of_a_real_server_agrees_with_the_definition(tmp_path, system, workload):
+    pause = {"at_ms": 1000, "kind": "pause", "selector": "all", "duration_ms": 2500}
+    impact = run(
+        tmp_path, f"--system {system} --nodes 1 --workload {workload} --time-limit 5 --rate 20", pause
+    )["impact"]
+    work, begin, end = naive.read_probes(tmp_path / "runs/latest", "writes", "repeated_writes")
+    longest = max(naive.list_outages(to_ticks(work), begin, end, tick=10)) / 1000
+    assert (
+        longest > 1.9
+        and impact["writes"]["longest_s"] - 0.02 <= longest <= impact["writes"]["longest_at_most_s"]
+    )
