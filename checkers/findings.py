@@ -28,7 +28,7 @@ _EXPIRY_RANKS: dict[Cause | None, int] = {Cause.EXPIRED: 1, Cause.RETENTION: 2}
 
 
 class Missing(msgspec.Struct, frozen=True, kw_only=True):
-    """What the history shows about the write of a loss. `kept` and `gone` are as in `Anomaly.windows`."""
+    """The evidence about a lost write. `kept` and `gone` are as in `Anomaly.windows`."""
 
     kept: int = 0
     gone: int | None = None

@@ -75,7 +75,7 @@ class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
     is_overloaded: bool = False
     """True if the machine gave the nodes or the clients too little time in the final phase."""
     probing: Probing | None = None
-    """What the run's probes recorded. Use it only for measures, never to decide the verdict."""
+    """The records of the run's probes. Use them only for measures, never to decide the verdict."""
 
     @property
     def has_adapter(self) -> bool:
@@ -93,7 +93,7 @@ class Checker(ABC):
     The definition is a sentence, or a `Row` for an anomaly that is not in the built-in table.
     """
     held: str = ""
-    """What a `valid` result without anomalies shows, in the past tense: `no acknowledged write was lost`.
+    """The claim of a `valid` result without anomalies, in the past tense: `no acknowledged write was lost`.
 
     It follows the verdict of a run. Without it, the verdict only names the checker.
     """

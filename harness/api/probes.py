@@ -50,7 +50,7 @@ class Wait(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
 
 
 class Probing(msgspec.Struct):
-    """What the probes of one run recorded."""
+    """The records of the probes of one run."""
 
     start: int = 0
     end: int = 0

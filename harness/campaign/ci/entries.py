@@ -17,7 +17,7 @@ from .suite import Suite
 
 @dataclass
 class Session:
-    """What the entries of one `chaos ci` share."""
+    """The shared state of the entries of one `chaos ci`."""
 
     engine: Engine
     """It has the budget, and knows whether the suite was interrupted or has failed."""
