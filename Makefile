@@ -104,7 +104,7 @@ campaign: $(VENV)/installed
 
 # `chaos compose` on every variant of a small project. It needs Docker Compose, and root for the power loss.
 check-compose: $(VENV)/installed
-	$(PYTEST) --timeout 900 -m real tests/harness/compose
+	$(PYTEST) --timeout 900 -m real tests/harness/tools/compose
 
 # The clusters in examples/clusters/. They need root, Patroni, PostgreSQL, etcd, HAProxy, Galera and Redis.
 check-failovers: $(VENV)/installed
@@ -116,7 +116,7 @@ check-released: $(VENV)/installed
 
 # The Antithesis SDKs for Go, Python and Rust in containers. It needs Docker, Go and Cargo.
 check-sdks: $(VENV)/installed
-	$(PYTEST) -m campaign tests/harness/compose/test_compose_sdks.py
+	$(PYTEST) -m campaign tests/harness/tools/compose/test_compose_sdks.py
 
 # The Hypothesis tests with new examples in each run, and ten times as many as in check-long.
 check-properties: $(VENV)/installed
@@ -124,7 +124,7 @@ check-properties: $(VENV)/installed
 
 # Audit the twelve sample configurations and their fixes, and compare four of them with Apache Kafka.
 check-audit: $(VENV)/installed
-	$(PYTEST) -m campaign tests/end_to_end/test_audit.py tests/harness/audit
+	$(PYTEST) -m campaign tests/end_to_end/test_audit.py tests/harness/tools/audit
 
 # Corrupt 200 observations in runs of each workload, and verify that the checkers report every one.
 check-mutants: $(VENV)/installed

@@ -26,7 +26,7 @@ from typing import Any
 from aiokafka import AIOKafkaProducer
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
-from chaos_harness.harness.app.records import RecordGenerator
+from chaos_harness.harness.tools.app.records import RecordGenerator
 from chaos_harness.workloads.app.inputs import choose_balanced_keys
 
 SERVICE = Path(__file__).resolve().parent.parent / "examples" / "python" / "exactly_once.py"

@@ -24,7 +24,7 @@ from pathlib import Path
 import psutil
 
 ROOT = Path(__file__).resolve().parents[1]
-SAMPLES = ROOT / "tests/harness/audit"
+SAMPLES = ROOT / "tests/harness/tools/audit"
 RELEASE = "c7922a66"
 CONFIGURATIONS = {
     "safe": "incidents/default-retention",

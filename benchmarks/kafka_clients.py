@@ -26,7 +26,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from chaos_harness.harness.self_test.kafka_suite import GUARANTEES
+from chaos_harness.harness.tools.client_suite.guarantees import GUARANTEES
 
 ROOT = Path(__file__).parents[1]
 RESULTS = ROOT / "benchmarks/kafka_clients.json"

@@ -21,10 +21,10 @@ import msgspec
 from chaos_harness.harness.api.releases import Difference, includes_anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.versions import Version, parse_version
-from chaos_harness.harness.campaign.translation.settings import PATIENCE_MS
 from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
+from chaos_harness.harness.tools.translation.settings import PATIENCE_MS
 from chaos_harness.systems.apache_kafka.settings import JARS
 from chaos_harness.systems.apache_kafka.versions import OLDEST
 from chaos_harness.systems.broker.releases import RELEASES, list_fixed_settings

@@ -29,10 +29,10 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.fault_kind import STEP
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.translation.settings import PATIENCE_MS
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored.node_data import KEEP_VARIABLE
 from chaos_harness.harness.run.stored.repro import format_repro_command
+from chaos_harness.harness.tools.translation.settings import PATIENCE_MS
 from chaos_harness.systems.apache_kafka.settings import JARS
 from chaos_harness.systems.broker.catalogue import CATALOGUE
 

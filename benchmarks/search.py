@@ -33,14 +33,14 @@ from chaos_harness.harness.api.catalogue import make_scripted_spec
 from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
-from chaos_harness.harness.campaign.explore.branching.start import run_branching_search
-from chaos_harness.harness.campaign.explore.enumeration.repertoire import build_pattern_runs
-from chaos_harness.harness.campaign.explore.patterns import BUNDLED, read_patterns
-from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.runs import RunLine
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.random_settings import mark_random_settings
 from chaos_harness.harness.run.reruns.determinism import HASH_SEED
+from chaos_harness.harness.tools.explore.branching.start import run_branching_search
+from chaos_harness.harness.tools.explore.enumeration.repertoire import build_pattern_runs
+from chaos_harness.harness.tools.explore.patterns import BUNDLED, read_patterns
+from chaos_harness.harness.tools.explore.search import Exploration
 
 MISSED = """
 kip279-fast-failover-divergence fetch-not-epoch-fenced kip320-first-try stale-fetch-response-applied

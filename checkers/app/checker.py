@@ -13,7 +13,7 @@ from ...harness.api.client_activity import ClientActivity
 from ...harness.api.history.history import History
 from ...harness.api.probes import Wait
 from ...harness.api.results import Result
-from ...harness.app.comparison import (
+from ...harness.tools.app.comparison import (
     CRASH_LOOP,
     DOUBLED,
     LOST,
@@ -24,7 +24,7 @@ from ...harness.app.comparison import (
     TORN,
     UNEXPECTED,
 )
-from ...harness.app.settings import CHECK_SETTINGS, RECHECK_CONTRACT
+from ...harness.tools.app.settings import CHECK_SETTINGS, RECHECK_CONTRACT
 
 
 class AppChecker(Checker):

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from ...harness.app.by_topic import get_topic_of_output_record
-from ...harness.app.comparison import (
+from ...harness.tools.app.by_topic import get_topic_of_output_record
+from ...harness.tools.app.comparison import (
     DOUBLED,
     FORBIDDEN_ANOMALIES,
     LOST,
@@ -22,8 +22,8 @@ from ...harness.app.comparison import (
     check_delivery_guarantee,
     format_record_location,
 )
-from ...harness.app.contract.evaluation import ExpectedOutput
-from ...harness.app.matching import OutputRecord
+from ...harness.tools.app.contract.evaluation import ExpectedOutput
+from ...harness.tools.app.matching import OutputRecord
 from .expected_values import format_excerpt, matches_expected_value, parse_output_value
 
 Records = Mapping[tuple[str, int], OutputRecord]

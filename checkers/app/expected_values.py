@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from ...harness.app.documents import parse_documents
+from ...harness.tools.app.documents import parse_documents
 from .aggregates.totals import RELATIVE_TOLERANCE
 
 ABSOLUTE_TOLERANCE = 1e-12

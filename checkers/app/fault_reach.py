@@ -9,8 +9,8 @@ from ...harness.api.client_activity import HARNESS, KINDS
 from ...harness.api.fault_kind import fault_kinds
 from ...harness.api.history.history import History
 from ...harness.api.topology import CLIENT_HOST_PREFIX
-from ...harness.app.endpoints import RECORDER, RELAY
 from ...harness.run.checking.fault_windows import effective_spans
+from ...harness.tools.app.endpoints import RECORDER, RELAY
 
 
 def explain_why_no_fault_reached_app(

@@ -11,14 +11,14 @@ from typing import Any
 from ...harness.api.app_input import is_http_input
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
-from ...harness.app.by_topic import parse_expected_outputs_per_input
-from ...harness.app.committed_offsets import compute_min_committed_offsets
-from ...harness.app.comparison import Input, Output
-from ...harness.app.contract.evaluation import Evaluation, build_input_filter, measure_state
-from ...harness.app.contract.model import Contract
-from ...harness.app.endpoints import OutputKind, get_output_kind, get_output_url_options
-from ...harness.app.input_ids import ID_PREFIX, find_input_ids_in_text
-from ...harness.app.matching import (
+from ...harness.tools.app.by_topic import parse_expected_outputs_per_input
+from ...harness.tools.app.committed_offsets import compute_min_committed_offsets
+from ...harness.tools.app.comparison import Input, Output
+from ...harness.tools.app.contract.evaluation import Evaluation, build_input_filter, measure_state
+from ...harness.tools.app.contract.model import Contract
+from ...harness.tools.app.endpoints import OutputKind, get_output_kind, get_output_url_options
+from ...harness.tools.app.input_ids import ID_PREFIX, find_input_ids_in_text
+from ...harness.tools.app.matching import (
     OutputRecord,
     build_input_id_extractor,
     build_period_extractor,
@@ -26,7 +26,7 @@ from ...harness.app.matching import (
     distinct_id_extractor,
     text_extractor,
 )
-from ...harness.app.records import input_amount
+from ...harness.tools.app.records import input_amount
 from .aggregates.totals import Total
 from .aggregates.windows import Span, extract_time_window_identifier, parse_window_start_and_end
 from .expected_values import parse_output_value

@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 
 from ...harness.api.advice import Advice, Candidate
 from ...harness.api.results import Anomaly, Blame
-from ...harness.app.comparison import SCATTERED, Expectations, format_record_location
-from ...harness.app.settings import KEY_PARTITIONS
+from ...harness.tools.app.comparison import SCATTERED, Expectations, format_record_location
+from ...harness.tools.app.settings import KEY_PARTITIONS
 from ..violations import operation_events
 from .causes.entries import get_topic
 from .final_reads import Observations

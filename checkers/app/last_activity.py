@@ -13,7 +13,7 @@ from ...harness.api.formatting import format_count, format_seconds, join_names_a
 from ...harness.api.masking import mask_secrets_in_text
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import Result
-from ...harness.app.comparison import CRASH_LOOP
+from ...harness.tools.app.comparison import CRASH_LOOP
 from .explain.instances import EXITED, STARTED
 
 MAX_LINE_LENGTH = 200

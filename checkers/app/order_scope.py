@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...harness.app.comparison import Expectations
-from ...harness.app.settings import ORDER_SCOPE
+from ...harness.tools.app.comparison import Expectations
+from ...harness.tools.app.settings import ORDER_SCOPE
 from .causes.entries import get_topic
 from .final_reads import Observations
 from .key_partitions import locate_keys

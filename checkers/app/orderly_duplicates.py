@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ...harness.app.comparison import DOUBLED, InputAnomaly
-from ...harness.app.settings import AFTER_CRASH, DUPLICATES
+from ...harness.tools.app.comparison import DOUBLED, InputAnomaly
+from ...harness.tools.app.settings import AFTER_CRASH, DUPLICATES
 from .causes.diagnosis import Diagnoser
 from .causes.occasions import Occasion
 

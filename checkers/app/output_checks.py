@@ -10,12 +10,12 @@ from typing import Any
 
 import msgspec
 
-from ...harness.app.by_topic import (
+from ...harness.tools.app.by_topic import (
     check_outputs_per_topic,
     get_topic_of_output_record,
     parse_expected_outputs_per_input,
 )
-from ...harness.app.comparison import (
+from ...harness.tools.app.comparison import (
     DOUBLED,
     LOST,
     Expectations,
@@ -23,8 +23,8 @@ from ...harness.app.comparison import (
     Output,
     check_delivery_guarantee,
 )
-from ...harness.app.endpoints import get_output_topics
-from ...harness.app.matching import is_range_expression
+from ...harness.tools.app.endpoints import get_output_topics
+from ...harness.tools.app.matching import is_range_expression
 from .aggregates.folds import check_folded_states
 from .aggregates.open_windows import (
     describe_inputs_in_open_windows,

@@ -8,9 +8,9 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from ...harness.app.comparison import InputAnomaly, Output
-from ...harness.app.endpoints import OutputKind, get_output_kind, get_output_url_options
-from ...harness.app.input_ids import ID_PREFIX
+from ...harness.tools.app.comparison import InputAnomaly, Output
+from ...harness.tools.app.endpoints import OutputKind, get_output_kind, get_output_url_options
+from ...harness.tools.app.input_ids import ID_PREFIX
 from .matching.output_patterns import VOLATILE_VALUES
 
 _CHANGING = re.compile(rf"(?:{ID_PREFIX})?\d+", re.IGNORECASE)

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 import msgspec
 
 from ...harness.api.history.ops import Operation
-from ...harness.app.matching import Match, OutputRecord
-from ...harness.app.unique_keys import LOCK
+from ...harness.tools.app.matching import Match, OutputRecord
+from ...harness.tools.app.unique_keys import LOCK
 from .redis_keys import get_key_pattern
 
 

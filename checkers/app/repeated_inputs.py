@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 
-from ...harness.app.documents import parse_documents, parse_json_embedded_in_strings
-from ...harness.app.input_ids import ID_PREFIX, find_input_ids_in_text
-from ...harness.app.matching import Match, OutputRecord
+from ...harness.tools.app.documents import parse_documents, parse_json_embedded_in_strings
+from ...harness.tools.app.input_ids import ID_PREFIX, find_input_ids_in_text
+from ...harness.tools.app.matching import Match, OutputRecord
 from .matching.output_patterns import VOLATILE_VALUES
 from .matching.xml_documents import parse_xml_document
 

@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping
 from ...harness.api.app_input import HTTP_INPUT
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
-from ...harness.app.comparison import Input
-from ...harness.app.input_ids import ID_PREFIX
 from ...harness.histories.fault_intervals import find_fault_intervals
+from ...harness.tools.app.comparison import Input
+from ...harness.tools.app.input_ids import ID_PREFIX
 
 MIN_UNANSWERED_NS = 5_000_000_000
 """An application that acknowledges no request for this long after the last fault has not been seen

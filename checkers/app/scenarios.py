@@ -19,7 +19,7 @@ from ...harness.api.client_activity import ClientActivity, Wrote
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly
 from ...harness.api.scenarios import FIRST_CRASH, SCENARIOS_KEY, WARM_UP
-from ...harness.app.comparison import LOST, TORN, InputAnomaly, Output
+from ...harness.tools.app.comparison import LOST, TORN, InputAnomaly, Output
 from .final_reads import Observations
 
 REQUEST_IN_FLIGHT_NS = 3_000_000_000

@@ -23,7 +23,8 @@ from ...harness.api.history.history import History
 from ...harness.api.masking import mask_secrets_in_text
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import LAST_PROGRESS, Anomaly, Blame, TimelineEntry
-from ...harness.app.comparison import (
+from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from ...harness.tools.app.comparison import (
     CRASH_LOOP,
     LOST,
     STALLED,
@@ -32,7 +33,6 @@ from ...harness.app.comparison import (
     InputAnomaly,
     format_record_location,
 )
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
 from .causes.run import Run
 from .explain.instances import EXITED, find_owner_of_partition
 from .final_reads import Observations

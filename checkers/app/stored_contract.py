@@ -10,14 +10,14 @@ import msgspec
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
-from ...harness.app.comparison import Input
-from ...harness.app.contract.decoding import OutputDecoder, RawOutput
-from ...harness.app.contract.evaluation import Evaluation, evaluate_contract
-from ...harness.app.contract.file import ContractFile
-from ...harness.app.contract.messages import InputFields
-from ...harness.app.contract.model import Contract
-from ...harness.app.endpoints import get_output_topics
-from ...harness.app.settings import RECHECK_CONTRACT
+from ...harness.tools.app.comparison import Input
+from ...harness.tools.app.contract.decoding import OutputDecoder, RawOutput
+from ...harness.tools.app.contract.evaluation import Evaluation, evaluate_contract
+from ...harness.tools.app.contract.file import ContractFile
+from ...harness.tools.app.contract.messages import InputFields
+from ...harness.tools.app.contract.model import Contract
+from ...harness.tools.app.endpoints import get_output_topics
+from ...harness.tools.app.settings import RECHECK_CONTRACT
 
 DECODER_FIELDS = ("ignored", "decode_error")
 

@@ -14,7 +14,9 @@ from ...harness.api.client_activity import ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice
-from ...harness.app.comparison import (
+from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.timeline import RankedEntry, fault_entries
+from ...harness.tools.app.comparison import (
     LOST,
     PHANTOM,
     TORN,
@@ -22,10 +24,8 @@ from ...harness.app.comparison import (
     Expectations,
     InputAnomaly,
 )
-from ...harness.app.endpoints import OutputKind, get_output_kind, get_output_topics, is_database_output
-from ...harness.app.records import DEFAULT
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
-from ...harness.histories.timeline import RankedEntry, fault_entries
+from ...harness.tools.app.endpoints import OutputKind, get_output_kind, get_output_topics, is_database_output
+from ...harness.tools.app.records import DEFAULT
 from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from ..violations import operation_events
 from .aggregates.periods import list_takeovers

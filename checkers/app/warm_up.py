@@ -19,10 +19,17 @@ from ...harness.api.client_activity import ClientActivity, Committed, Read, Sequ
 from ...harness.api.fault_kind import fault_kinds
 from ...harness.api.history.history import History
 from ...harness.api.scenarios import FIRST_CRASH
-from ...harness.app.comparison import DOUBLED, LOST, TORN, UNEXPECTED, InputAnomaly, format_record_location
-from ...harness.app.contract.messages import convert_to_text
-from ...harness.app.contract.model import INCREMENTS
-from ...harness.app.matching import OutputRecord
+from ...harness.tools.app.comparison import (
+    DOUBLED,
+    LOST,
+    TORN,
+    UNEXPECTED,
+    InputAnomaly,
+    format_record_location,
+)
+from ...harness.tools.app.contract.messages import convert_to_text
+from ...harness.tools.app.contract.model import INCREMENTS
+from ...harness.tools.app.matching import OutputRecord
 from .aggregates.external import group_inputs_by_key
 from .aggregates.folds import compare_states
 from .aggregates.totals import RELATIVE_TOLERANCE, Total

@@ -1,3 +1,1 @@
-"""Campaigns of many runs: parameter sweeps, CI suites, bug verification, coverage-guided exploration and
-shrinking.
-"""
+"""Series of runs: parameter sweeps, CI suites, bug verification and shrinking."""

@@ -11,11 +11,11 @@ from ...reports.hooks import write_unless_valid
 from ...reports.retention import delete_or_report
 from ..api import registry
 from ..api.settings import ANY
-from ..app.comparison import DeliveryGuarantee
-from ..app.front_end import build_app_test
-from ..app.options import DEFAULTS, NEMESIS, SYSTEMS
 from ..campaign.definition import Test
 from ..campaign.process_pool import ProcessPool
+from ..tools.app.comparison import DeliveryGuarantee
+from ..tools.app.front_end import build_app_test
+from ..tools.app.options import DEFAULTS, NEMESIS, SYSTEMS
 from . import options
 from .exploration import explore_application
 from .help_sections import SectionedCommand

@@ -11,19 +11,19 @@ from typing import Any
 
 import click
 
-from ...reports import audit_html, audit_text
-from ...reports.audit_junit import list_audit_cases
+from ...reports.tools import audit_html, audit_text
+from ...reports.tools.audit_junit import list_audit_cases
 from ..api.errors import UserError
 from ..api.registry import is_simulated
 from ..api.results import Verdict
-from ..audit.experiments.runner import AuditProgress
-from ..audit.model import ReadOptions, RiskName
-from ..audit.request import BACKENDS, OPTIONS, SYSTEMS, AuditRequest, add_snapshot, write_snapshot
-from ..audit.run import DEFAULT_ROOT, MAX_SEEDS, REAL_SEEDS, SIMULATED_SEEDS, Audit, AuditResult
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
 from ..run.stored import store
+from ..tools.audit.experiments.runner import AuditProgress
+from ..tools.audit.model import ReadOptions, RiskName
+from ..tools.audit.request import BACKENDS, OPTIONS, SYSTEMS, AuditRequest, add_snapshot, write_snapshot
+from ..tools.audit.run import DEFAULT_ROOT, MAX_SEEDS, REAL_SEEDS, SIMULATED_SEEDS, Audit, AuditResult
 from . import options
 from .help_sections import SectionedCommand
 from .progress import Progress

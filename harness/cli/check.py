@@ -21,7 +21,6 @@ from ..api.history.history import History
 from ..api.results import LEFT_OUT, Anomaly
 from ..api.scenarios import assign_anomalies_to_scenarios
 from ..api.spec import Spec
-from ..app.settings import recheck_settings
 from ..campaign.exit_codes import BAD_INPUT
 from ..campaign.expected_results import (
     compute_exit_code,
@@ -53,6 +52,7 @@ from ..run.reruns.setting_ablation import copy_rerun_findings
 from ..run.stored import repro, store
 from ..run.stored.outcome import Outcome
 from ..run.stored.stored_code import format_code_notices, load_system_safely
+from ..tools.app.settings import recheck_settings
 from . import mapping_options, options
 from .help_sections import SectionedCommand
 from .model_suggestions import make_missing_model_error

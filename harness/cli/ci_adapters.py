@@ -16,9 +16,9 @@ from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import AdapterSearch, Test
 from ..campaign.engine import Engine
 from ..campaign.probe import Probe, can_probe, fit_series
-from ..campaign.search_decision import decide_search
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.planning.overtime import OVERTIME
+from ..tools.explore.decision import decide_search
 from .exploration import write_reports
 from .explore import BRANCHING_DEFAULTS, SearchRequest, run_search
 from .series_options import SeriesOptions

@@ -15,7 +15,7 @@ from ..run.checking.advice import AdviceEntry
 from ..run.planning.config_parsing import convert_config_data_to_type
 
 if TYPE_CHECKING:
-    from ..audit.run import Audit
+    from ..tools.audit.run import Audit
 
 
 @dataclass
@@ -29,8 +29,8 @@ class AuditTest(TableEntry):
     @classmethod
     def parse(cls, given: Mapping[str, Any], at: str, folder: Path) -> Self:
         # Imported here, because most suites have no audit.
-        from ..audit.run import Audit
-        from ..audit.suite_entry import AuditEntry
+        from ..tools.audit.run import Audit
+        from ..tools.audit.suite_entry import AuditEntry
 
         entry = convert_config_data_to_type(given, AuditEntry, at)
         try:
@@ -43,8 +43,8 @@ class AuditTest(TableEntry):
 
 
 def _run_audit(name: str, audit: Audit, session: Session) -> SuiteTestResult:
-    from ...reports.audit_advice import list_deciding_blocks
-    from ...reports.audit_text import describe_risk, describe_unresolved, describe_verdict
+    from ...reports.tools.audit_advice import list_deciding_blocks
+    from ...reports.tools.audit_text import describe_risk, describe_unresolved, describe_verdict
     from .audit import run_audit
 
     started = time.monotonic()

@@ -22,7 +22,7 @@ from ..campaign.process_pool import ProcessPool
 from ..run.planning.config_parsing import convert_config_data_to_type
 
 if TYPE_CHECKING:
-    from ..compose.request import Subject
+    from ..tools.compose.request import Subject
 
 
 @dataclass
@@ -36,8 +36,8 @@ class ProjectTest(TableEntry):
     @classmethod
     def parse(cls, given: Mapping[str, Any], at: str, folder: Path) -> Self:
         # Imported here, because most suites have no Compose project.
-        from ..compose.request import Request, Subject
-        from ..compose.series import Series
+        from ..tools.compose.request import Request, Subject
+        from ..tools.compose.series import Series
 
         keys = dict(given)
         if not isinstance(name := keys.pop("name", None), str):
@@ -61,7 +61,7 @@ def _run_series(
     name: str, subject: Subject, root: Path, engine: Engine, *, quiet: bool
 ) -> list[SuiteTestResult]:
     """Run an entry with a nemesis or a schedule. With `vary`, each cell of the table is a test."""
-    from ..compose.series import Series
+    from ..tools.compose.series import Series
     from .compose_series import observe_project
 
     series = Series(subject)
@@ -87,7 +87,7 @@ def _run_series(
 
 
 def _run_project(name: str, subject: Subject, root: Path, engine: Engine, *, quiet: bool) -> SuiteTestResult:
-    from ...reports.compose_text import list_remarks
+    from ...reports.tools.compose_text import list_remarks
     from .compose import run_checklist
 
     summary = run_checklist(

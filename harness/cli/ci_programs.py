@@ -10,15 +10,15 @@ from typing import Any, Self
 
 import msgspec
 
-from ...reports import program_search as report
+from ...reports.tools import program_search as report
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
 from ..campaign.ci.entries import Session, TableEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import split_command
-from ..campaign.crash_states.programs.results import ProgramTest
 from ..campaign.engine import Budget
 from ..run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
+from ..tools.crash_states.programs.results import ProgramTest
 from .programs import DEFAULT_TIMEOUT, build_program_test, run_search
 
 

@@ -12,10 +12,10 @@ from ..campaign.ci.entries import Session, SuiteEntry
 from ..campaign.ci.replays import PREFIX
 from ..campaign.ci.results import SuiteTestResult
 from ..campaign.ci.run import SuiteRunner
-from ..campaign.ci.searches import run_search_of_test
 from ..campaign.ci.suite import Suite, Test
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine
+from ..tools.explore.suite_entry import run_search_of_test
 from .ci_adapters import fit_tests
 from .progress import Progress
 

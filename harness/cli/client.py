@@ -33,8 +33,8 @@ from ..drivers.pool import read_declaration
 from ..drivers.protocol import Declaration
 from ..run.planning.plan import resolve_plan
 from ..run.stored.outcome import Outcome
-from ..self_test.kafka_error_codes import find_error_codes
-from ..self_test.kafka_suite import (
+from ..tools.client_suite.error_codes import find_error_codes
+from ..tools.client_suite.guarantees import (
     GUARANTEES,
     Guarantee,
     Status,

@@ -13,26 +13,26 @@ from typing import Any
 import click
 import msgspec
 
-from ...reports import compose_text
-from ...reports.compose_html import write_compose_page
-from ...reports.compose_junit import render_compose_junit
 from ...reports.hooks import try_write_report
 from ...reports.html import REPORT
+from ...reports.tools import compose_text
+from ...reports.tools.compose_html import write_compose_page
+from ...reports.tools.compose_junit import render_compose_junit
 from ..api.errors import UserError
 from ..api.masking import mask_secrets_in_text
 from ..api.results import Verdict
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
-from ..compose.checklist.execution import Driver, execute_run, find_obstacles
-from ..compose.checklist.journal import Journal
-from ..compose.checklist.outline import guess_links
-from ..compose.checklist.planning import ScenarioPlan
-from ..compose.checklist.tally import Tally
-from ..compose.project.model import list_service_names
-from ..compose.request import MAX_POINTS, Request, Subject
-from ..compose.summary import Summary
-from ..compose.testing.records import Baseline
 from ..run.planning.config_parsing import parse_key_value_settings
 from ..run.stored import store
+from ..tools.compose.checklist.execution import Driver, execute_run, find_obstacles
+from ..tools.compose.checklist.journal import Journal
+from ..tools.compose.checklist.outline import guess_links
+from ..tools.compose.checklist.planning import ScenarioPlan
+from ..tools.compose.checklist.tally import Tally
+from ..tools.compose.project.model import list_service_names
+from ..tools.compose.request import MAX_POINTS, Request, Subject
+from ..tools.compose.summary import Summary
+from ..tools.compose.testing.records import Baseline
 from . import options
 from .compose_operands import ComposeCommand, may_name_services, split_operands
 from .compose_progress import ChecklistProgress
@@ -339,7 +339,7 @@ def _separate_services(request: Request) -> Request:
 
 def _run_series(subject: Subject, shared: SeriesOptions, *, dry_run: bool) -> int:
     # Imported here, because the checklist needs no worker processes and starts faster without them.
-    from ..compose.series import Series
+    from ..tools.compose.series import Series
     from .compose_series import print_schedule, run_series
 
     series = Series(subject)

@@ -8,9 +8,9 @@ from collections import Counter
 
 import click
 
-from ...reports.compose_text import strip_control
-from ..compose.checklist.runs import Order
+from ...reports.tools.compose_text import strip_control
 from ..run.recording import RunProgress
+from ..tools.compose.checklist.runs import Order
 from .progress import Progress
 
 

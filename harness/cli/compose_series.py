@@ -8,8 +8,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from ...reports.compose_text import strip_control
 from ...reports.hooks import write_unless_valid
+from ...reports.tools.compose_text import strip_control
 from ..api.errors import UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
@@ -17,12 +17,12 @@ from ..campaign.executors import LOCAL
 from ..campaign.exit_codes import VALID
 from ..campaign.process_pool import ProcessPool
 from ..campaign.sweep.matrix import Matrix, Row
-from ..compose.checklist.execution import find_obstacles
-from ..compose.checklist.runs import read_run
-from ..compose.series import Series
 from ..run.execution.execute import execute_spec
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
+from ..tools.compose.checklist.execution import find_obstacles
+from ..tools.compose.checklist.runs import read_run
+from ..tools.compose.series import Series
 from .progress import Progress
 from .series_options import SeriesOptions
 from .sweep import run_matrices

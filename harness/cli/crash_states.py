@@ -16,17 +16,17 @@ from ..api.errors import UserError
 from ..api.formatting import format_count, format_size, shorten_path
 from ..api.registry import is_adapter_file_path
 from ..api.spec import Spec
-from ..campaign.crash_states.error_runs import explain_errors
-from ..campaign.crash_states.results import StateFinding, StateSearch
-from ..campaign.crash_states.search import CrashStateSearch, find_obstacle
 from ..campaign.engine import Budget
-from ..campaign.explore.loop import POLL_S
-from ..campaign.explore.search import Exploration
-from ..campaign.explore.variants import is_durable
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state
 from ..run.stored.reproduction import read_reproduction
+from ..tools.crash_states.error_runs import explain_errors
+from ..tools.crash_states.results import StateFinding, StateSearch
+from ..tools.crash_states.search import CrashStateSearch, find_obstacle
+from ..tools.explore.loop import POLL_S
+from ..tools.explore.search import Exploration
+from ..tools.explore.variants import is_durable
 from .progress import Progress
 from .search_progress import SearchProgress
 

@@ -22,9 +22,9 @@ from ..api.masking import mask_secrets_in_text
 from ..campaign.exit_codes import BAD_INPUT, VALID
 from ..client_log import capture_client_log
 from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs
-from ..compose import settings as compose_settings
 from ..disk.layer import list_requirements as list_layer_requirements
 from ..run.stored.store import DEFAULT_ROOT
+from ..tools.compose import settings as compose_settings
 from . import options
 from .help_sections import SectionedCommand
 from .unused_options import warn_about_ineffective_flags

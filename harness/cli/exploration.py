@@ -17,8 +17,8 @@ from ...reports.hooks import try_write_report
 from ...reports.junit import Case
 from ...reports.series_junit import make_verdict_case
 from ...reports.stalls import format_stall_evidence
-from ...reports.survey import format_suite, format_survey
 from ...reports.terminal import format_anomaly, format_blame
+from ...reports.tools.survey import format_suite, format_survey
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
@@ -30,13 +30,7 @@ from ..api.spec import Spec
 from ..campaign.coverage import describe_how_to_reach
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED
-from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
-from ..campaign.explore.causes import MAX_CAUSES
-from ..campaign.explore.pairs import Scope
-from ..campaign.explore.search import Exploration
-from ..campaign.explore.triggers import list_confirmed
 from ..campaign.runs import Finding, describe_unrecovered_run
-from ..campaign.search_decision import decide_search
 from ..explain import needed_steps
 from ..run.checking.signatures import (
     NO_FAULT,
@@ -49,6 +43,12 @@ from ..run.checking.situations import select_situations_of_workload
 from ..run.checking.verdict import RunResult
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.stored.outcome import Outcome, load_stored_run_outcome
+from ..tools.explore.branching.start import find_reason_against_branching, run_branching_search
+from ..tools.explore.causes import MAX_CAUSES
+from ..tools.explore.decision import decide_search
+from ..tools.explore.pairs import Scope
+from ..tools.explore.search import Exploration
+from ..tools.explore.triggers import list_confirmed
 from .crash_states import describe_scope, describe_state_finding, print_state_search
 from .output import print_models
 from .progress import Progress
@@ -169,7 +169,7 @@ def write_reports(
             f"; {format_count(len(untried), 'pattern of yours was', 'patterns of yours were')} not tried"
         )
     if out is not None:
-        from ...reports.exploration import write_search_page  # Jinja takes long to import.
+        from ...reports.tools.exploration import write_search_page  # Jinja takes long to import.
 
         page = name_output(out, "search", "html")
         try:

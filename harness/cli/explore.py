@@ -18,14 +18,6 @@ from ..api.spec import Spec
 from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget, Engine
 from ..campaign.executors import LOCAL
-from ..campaign.explore.branching.start import find_reason_against_branching, run_branching_search
-from ..campaign.explore.enumeration.repertoire import build_pattern_runs
-from ..campaign.explore.enumeration.search import EnumeratingSearch
-from ..campaign.explore.patterns import BUNDLED, read_patterns
-from ..campaign.explore.search import Exploration, Search
-from ..campaign.explore.suite_survey import SuiteSurvey
-from ..campaign.explore.survey import Survey
-from ..campaign.explore.untried_patterns import explain_untried
 from ..campaign.journal import is_journal_of_runs
 from ..campaign.probe import can_probe, fit_series, probe_server
 from ..campaign.process_pool import ProcessPool
@@ -33,6 +25,14 @@ from ..campaign.resolution import Resolution, build_test_from_user_options
 from ..run.planning.plan import resolve_plan
 from ..run.planning.random_settings import mark_random_settings
 from ..run.stored import store
+from ..tools.explore.branching.start import find_reason_against_branching, run_branching_search
+from ..tools.explore.enumeration.repertoire import build_pattern_runs
+from ..tools.explore.enumeration.search import EnumeratingSearch
+from ..tools.explore.patterns import BUNDLED, read_patterns
+from ..tools.explore.search import Exploration, Search
+from ..tools.explore.suite_survey import SuiteSurvey
+from ..tools.explore.survey import Survey
+from ..tools.explore.untried_patterns import explain_untried
 from . import options
 from .crash_states import plan_state_search, search_states, search_states_beside
 from .exploration import name_output, report_exploration, write_report_if_invalid

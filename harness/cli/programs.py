@@ -11,20 +11,20 @@ from typing import Any, cast
 import click
 import msgspec
 
-from ...reports import program_search as report
+from ...reports.tools import program_search as report
 from ..api.disk_settings import DISK_MODEL
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
 from ..api.results import Verdict
-from ..campaign.crash_states.programs import findings
-from ..campaign.crash_states.programs.results import DATA, OUTPUT, ProgramFinding, ProgramSearch, ProgramTest
-from ..campaign.crash_states.programs.search import search_program
-from ..campaign.crash_states.results import NOT_REDUCED
 from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..disk.model import Rules
 from ..run.planning.config_parsing import parse_duration_ms
+from ..tools.crash_states.programs import findings
+from ..tools.crash_states.programs.results import DATA, OUTPUT, ProgramFinding, ProgramSearch, ProgramTest
+from ..tools.crash_states.programs.search import search_program
+from ..tools.crash_states.results import NOT_REDUCED
 from .crash_states import format_names
 from .progress import Progress
 from .series_options import SeriesOptions, write_junit

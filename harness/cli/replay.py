@@ -17,8 +17,6 @@ from ..api.formatting import format_count, shorten_path
 from ..api.front_end import find_front_end
 from ..api.spec import Spec
 from ..api.versions import parse_series
-from ..campaign.crash_states.findings import replay_crash_state
-from ..campaign.crash_states.programs import findings as programs
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
@@ -30,6 +28,8 @@ from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state
 from ..run.stored.outcome import load_stored_run_outcome
 from ..run.stored.stored_code import format_code_notices
+from ..tools.crash_states.findings import replay_crash_state
+from ..tools.crash_states.programs import findings as programs
 from . import options
 from .help_sections import SectionedCommand
 from .output import format_summary_json, print_run_summary
@@ -104,7 +104,7 @@ def command(
     for notice in format_code_notices(spec, to_run=True):
         click.echo(notice, err=True)
     if system is not None:
-        from ..campaign.translation.settings import check_finding
+        from ..tools.translation.settings import check_finding
 
         check_finding(shorten_path(folder), spec, system)
     # The replay records the current version, but must use the configuration of the original run.

@@ -24,11 +24,11 @@ from ..campaign.runs import Finding, RunLine, group_anomalies_by_name, summarize
 from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.shrink.search import RUNS_PER_PROCESS
 from ..campaign.tally import summarize_runs
-from ..campaign.translation.recurrence import describe_other, does_recur
-from ..campaign.translation.search import Translation, Translator
 from ..run.planning.plan import Plan, resolve_plan
 from ..run.stored import store
 from ..run.stored.outcome import load_stored_run_outcome
+from ..tools.translation.recurrence import describe_other, does_recur
+from ..tools.translation.search import Translation, Translator
 from .output import format_summary_json, print_run_summary
 from .progress import Progress
 from .series_options import SeriesOptions

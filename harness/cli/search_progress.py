@@ -8,8 +8,8 @@ import click
 
 from ..api.formatting import format_count, shorten_path
 from ..campaign.engine import Budget
-from ..campaign.explore.search import Exploration
 from ..campaign.runs import Finding
+from ..tools.explore.search import Exploration
 from .progress import Progress
 
 

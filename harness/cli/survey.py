@@ -7,10 +7,10 @@ from pathlib import Path
 
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..campaign.explore.search import Exploration
-from ..campaign.explore.suite_file import write_suite
-from ..campaign.explore.suite_survey import SuiteSurvey
-from ..campaign.explore.survey import Survey
+from ..tools.explore.search import Exploration
+from ..tools.explore.suite_file import write_suite
+from ..tools.explore.suite_survey import SuiteSurvey
+from ..tools.explore.survey import Survey
 from .progress import Progress
 from .search_progress import SearchProgress
 from .unused_options import print_warning

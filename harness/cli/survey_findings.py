@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from ..api.formatting import shorten_path
-from ..campaign.explore.cells import Cell
-from ..campaign.explore.search import Exploration
 from ..campaign.runs import Finding
 from ..faults.implied_kinds import includes_kinds
 from ..run.checking.signatures import list_faults
 from ..run.stored import store
+from ..tools.explore.cells import Cell
+from ..tools.explore.search import Exploration
 
 Details = list[tuple[str, str]]
 Described = tuple[Finding, str | None, Details]

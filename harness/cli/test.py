@@ -25,7 +25,6 @@ from ..campaign.expected_results import (
     describe_expectation,
     validate_expected_anomalies,
 )
-from ..campaign.explore.steering import Steering, can_use_coverage_guided_search
 from ..campaign.probe import Probe, can_probe, fit_series, probe_server
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
@@ -33,6 +32,7 @@ from ..campaign.shard import Shard
 from ..campaign.tally import Summary, summarize_runs
 from ..run.execution.early_end import EndsEarly, at_any_violation
 from ..run.planning.plan import resolve_plan
+from ..tools.explore.steering import Steering, can_use_coverage_guided_search
 from . import options
 from .help_sections import SectionedCommand
 from .output import format_summary_json, print_models, print_run_summary

@@ -180,7 +180,7 @@ class Chaos:
         `settings`, …
         """
         __tracebackhide__ = True
-        from ..app.front_end import build_app_test
+        from ..tools.app.front_end import build_app_test
 
         return self._resolve_options_and_run_test("chaos.app", partial(build_app_test, program), options)
 

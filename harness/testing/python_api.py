@@ -19,8 +19,6 @@ from ..api.history.history import History
 from ..api.history.ops import Op
 from ..api.results import Verdict, merge_results
 from ..api.spec import Spec
-from ..app.front_end import build_app_test
-from ..app.options import split_app_options
 from ..campaign.conditions import KEYS, GateTest
 from ..campaign.controls import check_blame
 from ..campaign.decision import decide
@@ -36,6 +34,8 @@ from ..run.planning.plan import resolve_plan
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
 from ..run.stored.outcome import Outcome
+from ..tools.app.front_end import build_app_test
+from ..tools.app.options import split_app_options
 from .check_result import CheckResult, make_check_result
 from .pytest_options import RunOptions, report_defaults_and_warnings
 

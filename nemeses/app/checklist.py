@@ -1,7 +1,7 @@
 """The default faults of `chaos app`: a checklist of scenarios, each aimed at one class of application bugs.
 
-The schedule fixes the order of the scenarios and their random choices. `harness.app.checklist` decides when
-each scenario starts, from the observed state of the application.
+The schedule fixes the order of the scenarios and their random choices. `harness.tools.app.checklist` decides
+when each scenario starts, from the observed state of the application.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from ...harness.api.nemesis import Nemesis
 from ...harness.api.scenarios import FIRST_CRASH
 from ...harness.api.schedule import Fault, ScenarioStep, Schedule
 from ...harness.api.topology import PROGRAM, Topology
-from ...harness.app.endpoints import RECORDER, RELAY, get_output_topics, is_database_output
-from ...harness.app.scenarios import (
+from ...harness.tools.app.endpoints import RECORDER, RELAY, get_output_topics, is_database_output
+from ...harness.tools.app.scenarios import (
     CUT_BETWEEN_WRITES,
     LONG_OUTAGE,
     OUTAGE_LENGTH,

@@ -11,8 +11,8 @@ from ...harness.api.durations import Range
 from ...harness.api.nemesis import Nemesis
 from ...harness.api.schedule import Fault, Schedule
 from ...harness.api.topology import Topology
-from ...harness.app.calls import SinkFailure
-from ...harness.app.endpoints import RECORDER
+from ...harness.tools.app.calls import SinkFailure
+from ...harness.tools.app.endpoints import RECORDER
 from ..rhythm import schedule_episodes
 
 OUTAGE_MS = Range(3_000, 6_000)

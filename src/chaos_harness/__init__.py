@@ -89,7 +89,6 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.workload import fail as fail
     from chaos_harness.harness.api.workload import info as info
     from chaos_harness.harness.api.workload import ok as ok
-    from chaos_harness.harness.app.contract.messages import Message as Message
     from chaos_harness.harness.asyncio_testing.cluster import SimulatedCluster as SimulatedCluster
     from chaos_harness.harness.asyncio_testing.decorator import simulated as simulated
     from chaos_harness.harness.asyncio_testing.running import running as running
@@ -106,6 +105,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.testing.python_api import run as run
     from chaos_harness.harness.testing.strategies import schedules as schedules
     from chaos_harness.harness.testing.strategies import specs as specs
+    from chaos_harness.harness.tools.app.contract.messages import Message as Message
 
 HOMES = {
     "harness.testing.python_api": "app check check_limits run",
@@ -136,7 +136,7 @@ HOMES = {
     "harness.api.workload": "Client Completion Invocation Test Workload fail info ok",
     "harness.api.history.history": "History",
     "harness.api.history.ops": "Op Operation",
-    "harness.app.contract.messages": "Message",
+    "harness.tools.app.contract.messages": "Message",
     "harness.histories.mapping.model": "HistoryMapping",
     "harness.nodes.external": "run_external_node",
     "harness.api.node_process": "NodeFile",

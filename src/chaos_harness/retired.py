@@ -35,7 +35,7 @@ def format_feature_command(name: str, level: str) -> str:
 
 
 def format_reassignment_commands(document: Any, topics: Sequence[str], factor: int) -> list[str]:
-    from .harness.audit.kafka.config.steps import plan_reassignment
+    from .harness.tools.audit.kafka.config.steps import plan_reassignment
 
     replicas = {(t, each.number): each.replicas for t in topics for each in document.partitions.get(t, ())}
     plan = plan_reassignment(replicas, sorted(map(int, document.broker_ids)), factor)
@@ -72,7 +72,7 @@ def run_suite_audits(
 
 
 def _list_kafka_commands(means: Any, name: str, value: str, **fields: Any) -> list[str]:
-    from .harness.audit.kafka.config.steps import Action, order_steps
+    from .harness.tools.audit.kafka.config.steps import Action, order_steps
 
     parts = order_steps([Action(means, "", name, value, **fields)], brokers=1)
     return [step.command for advice in parts for step in advice.steps if step.command]

@@ -19,7 +19,7 @@ from ...harness.api.schedule import Schedule
 from ...harness.api.spec import Spec
 from ...harness.api.system import Change, System
 from ...harness.api.topology import PROGRAM, NodeInfo, Topology
-from ...harness.app.endpoints import (
+from ...harness.tools.app.endpoints import (
     BUNDLED_REGISTRY,
     PRIVATE_DIRECTORY,
     RECORDER,
@@ -32,9 +32,9 @@ from ...harness.app.endpoints import (
     list_user_servers,
     output_server_address,
 )
-from ...harness.app.fault_spacing import space_out_app_faults
-from ...harness.app.http_input import parse_http_input
-from ...harness.app.state_directory import reset_state_directories
+from ...harness.tools.app.fault_spacing import space_out_app_faults
+from ...harness.tools.app.http_input import parse_http_input
+from ...harness.tools.app.state_directory import reset_state_directories
 from .config_template import validate_config_template
 from .coroutine_entry import is_python_entry_point
 from .http_gateway import find_free_port

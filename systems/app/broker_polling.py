@@ -17,7 +17,7 @@ from aiokafka import AIOKafkaConsumer, TopicPartition
 
 from ...harness.api.app_input import get_input_topics
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.endpoints import get_output_topics
+from ...harness.tools.app.endpoints import get_output_topics
 from ..clients.kafka.admin import find_consumer_groups_reading_topics, open_admin_client
 from ..clients.kafka.login import build_aiokafka_options, read_login_settings
 from .fault_steps import COMMIT, OUTPUT, BurstTracker

@@ -13,7 +13,7 @@ from ...harness.api.masking import (
     mask_values_with_secret_names,
     register_file_secrets,
 )
-from ...harness.app.endpoints import PRIVATE_DIRECTORY
+from ...harness.tools.app.endpoints import PRIVATE_DIRECTORY
 
 
 def substitute_placeholders(text: str, places: Mapping[str, str]) -> str:

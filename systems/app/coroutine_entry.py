@@ -26,10 +26,10 @@ from ...harness.api.app_input import is_http_input
 from ...harness.api.client_activity import EXIT_MARK
 from ...harness.api.errors import UserError, find_user_line_in_traceback
 from ...harness.api.node import Address, NodeEnvironment
-from ...harness.app.http_input import parse_http_input
-from ...harness.app.state_directory import detach_open_files
 from ...harness.client_log import CURRENT_HOST
 from ...harness.console import capture_console, read_last_lines, remove_console_handlers
+from ...harness.tools.app.http_input import parse_http_input
+from ...harness.tools.app.state_directory import detach_open_files
 from .events import AppExited, AppStarted
 from .exit_log import MAX_LINES, select_exit_log
 from .host_environment import reset_environment

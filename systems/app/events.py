@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...harness.api.events import Event
-from ...harness.app.calls import SinkFailure
+from ...harness.tools.app.calls import SinkFailure
 
 
 class AppStarted(Event, tag="program-started"):

@@ -14,7 +14,7 @@ import socket
 from ...harness.api.client_steps import COMMIT, FETCH
 from ...harness.api.errors import UserError
 from ...harness.api.node import Address, NodeEnvironment
-from ...harness.app.http_input import NOT_LISTENING_HEADER, READY_PATH
+from ...harness.tools.app.http_input import NOT_LISTENING_HEADER, READY_PATH
 
 READ_SIZE = 65_536
 RESPONSE_DELIVERY_S = 0.001

@@ -20,15 +20,15 @@ from kio.schema.metadata.v12.request import MetadataRequest
 from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.client_activity import EXIT_MARK
 from ...harness.api.node import Address, NodeEnvironment
-from ...harness.app.endpoints import RECORDER, REGISTRY, RELAY, get_output_topics, is_container_app
-from ...harness.app.http_input import parse_http_input
-from ...harness.app.setup_topics import list_setup_topics
 from ...harness.nodes.end_with_parent import (
     become_subreaper,
     kill_self_when_parent_exits,
     resume_self_when_parent_exits,
 )
 from ...harness.nodes.stray_processes import kill_descendants
+from ...harness.tools.app.endpoints import RECORDER, REGISTRY, RELAY, get_output_topics, is_container_app
+from ...harness.tools.app.http_input import parse_http_input
+from ...harness.tools.app.setup_topics import list_setup_topics
 from ..broker.observation.client_reports import SETTING as TOLD
 from ..clients.kafka.login import read_login_settings
 from ..clients.kafka.wire.channel import Channel

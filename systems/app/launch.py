@@ -9,10 +9,10 @@ from typing import Any
 
 from ...harness.api.app_input import is_http_input
 from ...harness.api.errors import UserError
-from ...harness.app import endpoints as places_of
-from ...harness.app.endpoints import OutputKind, get_output_file_path_of_instance, get_output_kind
-from ...harness.app.http_input import parse_http_input
-from ...harness.app.state_directory import get_state_directory
+from ...harness.tools.app import endpoints as places_of
+from ...harness.tools.app.endpoints import OutputKind, get_output_file_path_of_instance, get_output_kind
+from ...harness.tools.app.http_input import parse_http_input
+from ...harness.tools.app.state_directory import get_state_directory
 from .config_template import get_rendered_config_path, substitute_placeholders
 
 BOOTSTRAP = (

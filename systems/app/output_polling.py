@@ -22,13 +22,13 @@ from typing import Any
 import psutil
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.endpoints import (
+from ...harness.nodes.process_tree import iter_process_tree
+from ...harness.tools.app.endpoints import (
     OutputKind,
     get_output_file_path_of_instance,
     get_output_kind,
     output_database_location,
 )
-from ...harness.nodes.process_tree import iter_process_tree
 from .fault_steps import OUTPUT, BurstTracker
 
 FILE_LOOK_S, SERVER_LOOK_S = 0.002, 0.01

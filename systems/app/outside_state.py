@@ -12,8 +12,8 @@ from typing import Any
 import psutil
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.endpoints import PRIVATE_DIRECTORY, output_database_location
 from ...harness.nodes.process_tree import iter_process_tree
+from ...harness.tools.app.endpoints import PRIVATE_DIRECTORY, output_database_location
 from .events import StateKeptOutside
 
 SCAN_INTERVAL_S = 3.0

@@ -13,7 +13,7 @@ import h11
 import msgspec
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.calls import FAILURE_PATH, PATH, READS, Call, SinkFailure
+from ...harness.tools.app.calls import FAILURE_PATH, PATH, READS, Call, SinkFailure
 from .events import SinkCallFailed
 from .fault_steps import OUTPUT, BurstTracker
 

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.endpoints import output_server_address
+from ...harness.tools.app.endpoints import output_server_address
 
 READ_SIZE = 65_536
 

@@ -17,7 +17,7 @@ import h11
 import msgspec
 
 from ...harness.api.node import NodeEnvironment
-from ...harness.app.contract.schemas import AVRO, JSON, MAX_SCHEMA_BYTES, PROTOBUF, RegistrySchema
+from ...harness.tools.app.contract.schemas import AVRO, JSON, MAX_SCHEMA_BYTES, PROTOBUF, RegistrySchema
 
 REGISTRATIONS = "schemas.jsonl"
 READ_SIZE = 65_536

@@ -14,7 +14,7 @@ from ...harness.api.errors import UserError
 from ...harness.api.events import find_event_classes_in_module
 from ...harness.api.node import NodeEnvironment, NodeProgram
 from ...harness.api.topology import PROGRAM, NodeInfo
-from ...harness.app.endpoints import get_external_registry_url
+from ...harness.tools.app.endpoints import get_external_registry_url
 from ..broker.system import BrokerSystem
 from . import events
 from .app_nodes import APP_ROLES, AppSystemMixin, run_app_node

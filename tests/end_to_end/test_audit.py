@@ -13,7 +13,7 @@ import pytest
 
 from tests.warm_start import forked_chaos
 
-SAMPLES = Path(__file__).parents[1] / "harness/audit/samples"
+SAMPLES = Path(__file__).parents[1] / "harness/tools/audit/samples"
 NAMES = sorted(path.parent.name for path in SAMPLES.glob("*/expected.toml"))
 ON_KAFKA = ("properties-safe", "properties-acks-1", "describe-one-replica", "env-unclean-acks-1")
 REAL_ROWS = "broker-crash,isolated-leader,rolling-restart,lost-disk,consumer-crash"

@@ -17,9 +17,9 @@ from chaos_harness.harness.api.results import Blame, Verdict
 from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.runs import Finding, RunLine
-from chaos_harness.harness.campaign.translation import search
 from chaos_harness.harness.cli import replay_finding
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.tools.translation import search
 from tests.command_line import invoke
 
 CUT = {"at_ms": 1000, "kind": "partition", "selector": "b1", "duration_ms": 4000}

@@ -13,11 +13,11 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests.docs import test_readme as readme
-from tests.harness.compose.conftest import engine as engine
+from tests.harness.tools.compose.conftest import engine as engine
 from tests.installation.conftest import ROOT
 
 OPTIONAL = {
-    "harness/app/contract/schemas.py": {"fastavro"},
+    "harness/tools/app/contract/schemas.py": {"fastavro"},
     "harness/campaign/executors.py": {"distributed"},
     "harness/campaign/sweep/table.py": {"pyarrow"},
     "harness/clusters/ssh/connection.py": {"paramiko"},

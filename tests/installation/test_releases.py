@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.compose.conftest import engine as engine
+from tests.harness.tools.compose.conftest import engine as engine
 from tests.installation.redis_image import build_redis_image
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]

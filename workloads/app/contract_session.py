@@ -14,15 +14,19 @@ from ...harness.api.app_input import get_input_topics
 from ...harness.api.capabilities import Record
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
-from ...harness.app import endpoints
-from ...harness.app.contract.decoding import OutputDecoder, RawOutput
-from ...harness.app.contract.encoding import EncodedInput, InputEncoder
-from ...harness.app.contract.evaluation import build_input_filter, evaluate_contract, list_expected_outputs
-from ...harness.app.contract.file import ContractFile
-from ...harness.app.contract.messages import InputFields
-from ...harness.app.contract.schemas import read_schema_id
-from ...harness.app.contract.validation import reject_identical_inputs
-from ...harness.app.input_ids import format_input_id
+from ...harness.tools.app import endpoints
+from ...harness.tools.app.contract.decoding import OutputDecoder, RawOutput
+from ...harness.tools.app.contract.encoding import EncodedInput, InputEncoder
+from ...harness.tools.app.contract.evaluation import (
+    build_input_filter,
+    evaluate_contract,
+    list_expected_outputs,
+)
+from ...harness.tools.app.contract.file import ContractFile
+from ...harness.tools.app.contract.messages import InputFields
+from ...harness.tools.app.contract.schemas import read_schema_id
+from ...harness.tools.app.contract.validation import reject_identical_inputs
+from ...harness.tools.app.input_ids import format_input_id
 from ..kafka.operations.log_client import Handler
 from ..kafka.operations.records import await_read_or_return_failure_result, format_record_for_history
 from .output_readers.sources import convert_record_for_history

@@ -17,11 +17,11 @@ from ...harness.api.errors import UserError
 from ...harness.api.node import Address
 from ...harness.api.topology import PROGRAM
 from ...harness.api.workload import Completion, Invocation, Test, fail, info, ok
-from ...harness.app import endpoints
-from ...harness.app.contract.file import ContractFile
-from ...harness.app.http_input import NOT_LISTENING_HEADER, READY_PATH, parse_http_input
-from ...harness.app.input_ids import ID_PREFIX
-from ...harness.app.setup_topics import list_setup_topics
+from ...harness.tools.app import endpoints
+from ...harness.tools.app.contract.file import ContractFile
+from ...harness.tools.app.http_input import NOT_LISTENING_HEADER, READY_PATH, parse_http_input
+from ...harness.tools.app.input_ids import ID_PREFIX
+from ...harness.tools.app.setup_topics import list_setup_topics
 from .contract_session import ContractSession
 from .outputs import PendingOutputs
 

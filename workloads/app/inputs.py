@@ -12,9 +12,9 @@ from typing import Any
 
 from ...harness.api.generators import Context, Generator, Stateless, Wait
 from ...harness.api.workload import Completion, Invocation
-from ...harness.app import endpoints
-from ...harness.app.contract.messages import InputFields
-from ...harness.app.input_ids import format_input_id
+from ...harness.tools.app import endpoints
+from ...harness.tools.app.contract.messages import InputFields
+from ...harness.tools.app.input_ids import format_input_id
 from ..kafka.operations.partitioners import partition_by_murmur2
 from .contract_session import ContractSession
 

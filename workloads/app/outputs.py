@@ -6,7 +6,7 @@ operation `settle` waits until the output stops changing.
      "seen":[["chaos-17",61204000000], …],"committed":{"billing":{"orders/0":118, …}}}
 
 A record is `[partition, offset, value, key]`, followed by `[[name, value], …]` if it has headers. With a
-contract, it is the decoded record (see `harness.app.contract.decoding`).
+contract, it is the decoded record (see `harness.tools.app.contract.decoding`).
 
 `settle` returns one of these values:
 
@@ -29,10 +29,10 @@ from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
-from ...harness.app.committed_offsets import compute_min_committed_offsets
-from ...harness.app.comparison import DeliveryGuarantee
-from ...harness.app.matching import OutputRecord, distinct_id_extractor
-from ...harness.app.settings import ADAPTIVE_WAIT
+from ...harness.tools.app.committed_offsets import compute_min_committed_offsets
+from ...harness.tools.app.comparison import DeliveryGuarantee
+from ...harness.tools.app.matching import OutputRecord, distinct_id_extractor
+from ...harness.tools.app.settings import ADAPTIVE_WAIT
 from ..kafka.operations.committed_offsets import CommittedOffsets
 from ..kafka.operations.records import await_read_or_return_failure_result
 from .consumer_groups import list_consumer_groups

@@ -9,7 +9,7 @@ from statistics import median
 
 from ...harness.api.generators import Context, Generator, Wait
 from ...harness.api.workload import Completion, Invocation
-from ...harness.app.input_ids import ID_PREFIX
+from ...harness.tools.app.input_ids import ID_PREFIX
 
 MIN_BUFFERED_INPUTS = 10
 """If this many of the newest inputs have no output, the application may be buffering them."""

@@ -15,8 +15,8 @@ import msgspec
 
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Test
-from ...harness.app.contract.schemas import RegistrySchema, Schema
-from ...harness.app.endpoints import REGISTRY, get_external_registry_url
+from ...harness.tools.app.contract.schemas import RegistrySchema, Schema
+from ...harness.tools.app.endpoints import REGISTRY, get_external_registry_url
 
 HEADERS = {"Content-Type": "application/vnd.schemaregistry.v1+json"}
 TIMEOUT_S = 10

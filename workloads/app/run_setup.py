@@ -13,8 +13,13 @@ from ...harness.api.app_input import get_input_topics
 from ...harness.api.capabilities import Log
 from ...harness.api.client_activity import ClientActivity
 from ...harness.api.workload import Test
-from ...harness.app.endpoints import get_output_topics, search_path_hint
-from ...harness.app.setup_topics import PrefilledRecord, SetupTopic, list_setup_topics, read_prefilled_records
+from ...harness.tools.app.endpoints import get_output_topics, search_path_hint
+from ...harness.tools.app.setup_topics import (
+    PrefilledRecord,
+    SetupTopic,
+    list_setup_topics,
+    read_prefilled_records,
+)
 from ..kafka.operations.topics import create_topics
 
 RECORDS_IN_FLIGHT = 500

@@ -28,17 +28,23 @@ from ...harness.api.scenarios import Execution, ScenarioResult
 from ...harness.api.settings import Scope
 from ...harness.api.topology import PROGRAM, Topology
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, ok
-from ...harness.app import endpoints
-from ...harness.app.by_topic import parse_expected_outputs_per_input
-from ...harness.app.checklist.app_monitor import AppMonitor
-from ...harness.app.checklist.results import summarize_executions
-from ...harness.app.checklist.scenario_runner import INCOMPLETE, ScenarioRunner
-from ...harness.app.contract.validation import validate_contract
-from ...harness.app.http_input import parse_http_input
-from ...harness.app.matching import build_sum_or_count_extractor, distinct_id_extractor
-from ...harness.app.scenarios import CUT_BETWEEN_WRITES, OFFSET_GAPS, OWN_TRIGGERS, ROUNDS, list_scenarios
-from ...harness.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS
-from ...harness.app.setup_topics import list_setup_topics
+from ...harness.tools.app import endpoints
+from ...harness.tools.app.by_topic import parse_expected_outputs_per_input
+from ...harness.tools.app.checklist.app_monitor import AppMonitor
+from ...harness.tools.app.checklist.results import summarize_executions
+from ...harness.tools.app.checklist.scenario_runner import INCOMPLETE, ScenarioRunner
+from ...harness.tools.app.contract.validation import validate_contract
+from ...harness.tools.app.http_input import parse_http_input
+from ...harness.tools.app.matching import build_sum_or_count_extractor, distinct_id_extractor
+from ...harness.tools.app.scenarios import (
+    CUT_BETWEEN_WRITES,
+    OFFSET_GAPS,
+    OWN_TRIGGERS,
+    ROUNDS,
+    list_scenarios,
+)
+from ...harness.tools.app.settings import ADAPTIVE_WAIT, CHECK_SETTINGS, ENCODING_SETTINGS
+from ...harness.tools.app.setup_topics import list_setup_topics
 from ..kafka.operations.final_read import ReadBack, Reader
 from ..kafka.operations.log_client import Handler, LogClient
 from ..kafka.operations.records import list_partitions, parse_topic_partition_name

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from ....harness.app.matching import Match, OutputRecord
+from ....harness.tools.app.matching import Match, OutputRecord
 from .windows import extract_time_window_identifier
 
 OF_ONE, OF_ALL = 2, 5

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
 from ....harness.api.client_activity import ClientActivity, Read
-from ....harness.app.comparison import Input
+from ....harness.tools.app.comparison import Input
 from ..final_reads import Observations
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from ....harness.app.comparison import (
+from ....harness.tools.app.comparison import (
     DOUBLED,
     FORBIDDEN_ANOMALIES,
     LOST,
@@ -16,8 +16,8 @@ from ....harness.app.comparison import (
     InputAnomaly,
     format_record_location,
 )
-from ....harness.app.contract.evaluation import FoldedKey
-from ....harness.app.contract.messages import convert_to_text
+from ....harness.tools.app.contract.evaluation import FoldedKey
+from ....harness.tools.app.contract.messages import convert_to_text
 from ..expected_values import format_excerpt, matches_expected_value, parse_number, parse_output_value
 from ..final_reads import Observations
 from .totals import Total

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from itertools import accumulate
 
-from ....harness.app.comparison import Input
+from ....harness.tools.app.comparison import Input
 from ..final_reads import Observations
 from .external import group_inputs_by_key
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from ....harness.app.comparison import LOST, DeliveryGuarantee, InputAnomaly, format_record_location
-from ....harness.app.matching import distinct_id_extractor
+from ....harness.tools.app.comparison import LOST, DeliveryGuarantee, InputAnomaly, format_record_location
+from ....harness.tools.app.matching import distinct_id_extractor
 from ..final_reads import Observations
 from .cumulative_lists import Place
 from .periods import EVERY_PARTITION

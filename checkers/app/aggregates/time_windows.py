@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import msgspec
 
-from ....harness.app.comparison import Input
+from ....harness.tools.app.comparison import Input
 from ..final_reads import Observations
 from .totals import Total
 from .windows import (

@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 
-from ....harness.app.comparison import DOUBLED, LOST, Expectations, InputAnomaly
-from ....harness.app.contract.model import INCREMENTS, RUNNING
-from ....harness.app.endpoints import get_output_topics, is_database_output
+from ....harness.tools.app.comparison import DOUBLED, LOST, Expectations, InputAnomaly
+from ....harness.tools.app.contract.model import INCREMENTS, RUNNING
+from ....harness.tools.app.endpoints import get_output_topics, is_database_output
 from ..final_reads import Observations
 from .external import group_inputs_by_key
 from .open_windows import describe_inputs_in_open_windows, find_pending_in_totals

@@ -11,7 +11,7 @@ from types import MappingProxyType
 
 import msgspec
 
-from ....harness.app.comparison import (
+from ....harness.tools.app.comparison import (
     DOUBLED,
     FORBIDDEN_ANOMALIES,
     LOST,

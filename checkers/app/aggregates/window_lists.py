@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from ....harness.app.comparison import PHANTOM, Input, InputAnomaly, Output
+from ....harness.tools.app.comparison import PHANTOM, Input, InputAnomaly, Output
 from ..final_reads import Observations
 from .time_windows import get_partition_number_of_input, last_closed_windows
 from .windows import WindowGrid, infer_window_shape

@@ -12,11 +12,11 @@ from typing import Any
 
 import msgspec
 
-from ....harness.app.documents import (
+from ....harness.tools.app.documents import (
     parse_documents,
     split_windowed_key,
 )
-from ....harness.app.matching import OutputRecord
+from ....harness.tools.app.matching import OutputRecord
 
 _WINDOW = re.compile("window", re.IGNORECASE)
 _CAMEL = re.compile(r"(?<=[a-z])(?=[A-Z])")

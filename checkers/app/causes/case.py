@@ -9,9 +9,9 @@ from functools import cached_property
 
 from ....harness.api.client_activity import Committed, Read, SentWithoutAcks, Wrote
 from ....harness.api.results import TimelineEntry
-from ....harness.app.comparison import Input
 from ....harness.histories.fault_intervals import Outage
 from ....harness.histories.timeline import RankedEntry
+from ....harness.tools.app.comparison import Input
 from .entries import Entry, Paths, Write, Writes
 from .habits import measure_habits
 from .ledger import Commit, Ledger

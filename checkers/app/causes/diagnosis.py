@@ -12,9 +12,17 @@ import msgspec
 from ....harness.api.advice import Advice
 from ....harness.api.app_input import is_http_input
 from ....harness.api.formatting import format_seconds
-from ....harness.app.by_topic import parse_expected_outputs_per_input
-from ....harness.app.comparison import DOUBLED, LOST, REORDERED, TORN, DeliveryGuarantee, InputAnomaly, Output
-from ....harness.app.endpoints import RECORDER, get_output_topics
+from ....harness.tools.app.by_topic import parse_expected_outputs_per_input
+from ....harness.tools.app.comparison import (
+    DOUBLED,
+    LOST,
+    REORDERED,
+    TORN,
+    DeliveryGuarantee,
+    InputAnomaly,
+    Output,
+)
+from ....harness.tools.app.endpoints import RECORDER, get_output_topics
 from ..aggregates.restarted_lists import RestartedLists
 from ..explain.client_settings import detect_client_library
 from ..final_reads import Observations

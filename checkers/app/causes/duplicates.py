@@ -9,7 +9,7 @@ import msgspec
 
 from ....harness.api.client_activity import SOON_NS, Committed, Wrote
 from ....harness.api.formatting import format_seconds
-from ....harness.app.comparison import Input, Output
+from ....harness.tools.app.comparison import Input, Output
 from .case import Books, Case
 from .entries import Entry, Write, get_topic
 from .ledger import Commit, Ledger

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 import msgspec
 
 from ....harness.api.client_activity import ClientActivity, Wrote
-from ....harness.app.comparison import Input, Output
+from ....harness.tools.app.comparison import Input, Output
 from .run import Run
 
 Place = tuple[str, int]

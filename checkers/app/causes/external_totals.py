@@ -17,7 +17,7 @@ import msgspec
 
 from ....harness.api.client_activity import ClientActivity, Read
 from ....harness.api.formatting import format_seconds
-from ....harness.app.comparison import Input
+from ....harness.tools.app.comparison import Input
 from ..aggregates.external import find_redeliveries, group_inputs_by_key
 from ..final_reads import Observations
 from .case import Books, Case

@@ -7,9 +7,9 @@ import math
 from ....harness.api.client_activity import SentWithoutAcks, SequenceReused, Wrote
 from ....harness.api.formatting import format_seconds
 from ....harness.api.history.ops import Operation
-from ....harness.app.calls import SinkFailure
-from ....harness.app.comparison import Input
-from ....harness.app.input_ids import find_input_ids_in_text
+from ....harness.tools.app.calls import SinkFailure
+from ....harness.tools.app.comparison import Input
+from ....harness.tools.app.input_ids import find_input_ids_in_text
 from .case import Books, Case
 from .entries import Entry, get_topic
 from .ledger import IN_FLIGHT_NS, Commit, Ledger

@@ -17,7 +17,7 @@ from itertools import accumulate, pairwise
 import msgspec
 
 from ....harness.api.client_activity import ClientActivity, Fetched, Read, Wrote
-from ....harness.app.comparison import Input
+from ....harness.tools.app.comparison import Input
 from ..aggregates.totals import Total
 
 Write = tuple[int, Total, Wrote]

@@ -8,7 +8,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 import msgspec
 
 from ....harness.api.advice import Advice
-from ....harness.app.comparison import DOUBLED, Input, InputAnomaly
+from ....harness.tools.app.comparison import DOUBLED, Input, InputAnomaly
 from .diagnosis import Diagnoser, sample_findings
 from .duplicates import measure_missing_commit
 from .entries import Entry, get_topic

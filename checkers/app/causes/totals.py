@@ -9,7 +9,7 @@ from itertools import accumulate, pairwise
 
 from ....harness.api.client_activity import Fetched, Read, Wrote
 from ....harness.api.formatting import format_seconds
-from ....harness.app.comparison import DOUBLED, Input, InputAnomaly, Output
+from ....harness.tools.app.comparison import DOUBLED, Input, InputAnomaly, Output
 from ..final_reads import Observations
 from .case import Books, Case
 from .entries import Entry, Write

@@ -15,10 +15,10 @@ from ....harness.api.client_activity import ClientActivity, Committed, Wrote
 from ....harness.api.history.ops import Operation
 from ....harness.api.node import NodeEvent
 from ....harness.api.results import TimelineEntry
-from ....harness.app.comparison import DOUBLED, LOST, TORN, Input, InputAnomaly, Output
-from ....harness.app.endpoints import RECORDER
 from ....harness.histories.fault_intervals import Outage
 from ....harness.histories.timeline import RankedEntry
+from ....harness.tools.app.comparison import DOUBLED, LOST, TORN, Input, InputAnomaly, Output
+from ....harness.tools.app.endpoints import RECORDER
 from ..causes import external_totals, habits, losses, totals
 from ..causes.case import Books, Case
 from ..causes.diagnosis import Diagnoser

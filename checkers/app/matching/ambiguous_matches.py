@@ -15,9 +15,9 @@ from typing import Any
 
 import msgspec
 
-from ....harness.app.comparison import DOUBLED, InputAnomaly
-from ....harness.app.input_ids import ID_PREFIX, find_input_ids_in_text, normalize_input_id
-from ....harness.app.matching import OutputRecord
+from ....harness.tools.app.comparison import DOUBLED, InputAnomaly
+from ....harness.tools.app.input_ids import ID_PREFIX, find_input_ids_in_text, normalize_input_id
+from ....harness.tools.app.matching import OutputRecord
 
 _PLAIN = re.compile(r"[A-Za-z_]\w*")
 

@@ -13,9 +13,9 @@ from typing import Any
 
 import msgspec
 
-from ....harness.app.comparison import Input, Output
-from ....harness.app.documents import parse_documents
-from ....harness.app.matching import (
+from ....harness.tools.app.comparison import Input, Output
+from ....harness.tools.app.documents import parse_documents
+from ....harness.tools.app.matching import (
     Match,
     OutputRecord,
     build_input_id_extractor,

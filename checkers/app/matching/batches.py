@@ -13,10 +13,10 @@ from itertools import permutations
 
 import msgspec
 
-from ....harness.app.comparison import Input
-from ....harness.app.documents import parse_documents
-from ....harness.app.input_ids import find_input_ids_in_text, normalize_input_id
-from ....harness.app.matching import TO, OutputRecord
+from ....harness.tools.app.comparison import Input
+from ....harness.tools.app.documents import parse_documents
+from ....harness.tools.app.input_ids import find_input_ids_in_text, normalize_input_id
+from ....harness.tools.app.matching import TO, OutputRecord
 from .ambiguous_matches import iter_string_leaves
 
 Ids = tuple[str, ...]

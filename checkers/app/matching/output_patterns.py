@@ -11,9 +11,9 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import cache
 
-from ....harness.app.by_topic import get_topic_of_output_record
-from ....harness.app.comparison import Input, Output
-from ....harness.app.input_ids import ID_PREFIX
+from ....harness.tools.app.by_topic import get_topic_of_output_record
+from ....harness.tools.app.comparison import Input, Output
+from ....harness.tools.app.input_ids import ID_PREFIX
 
 Shape = tuple[tuple[str, int], ...]
 """The outputs of one input, as (category, count) pairs."""

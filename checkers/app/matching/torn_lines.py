@@ -11,9 +11,9 @@ from typing import TypeVar
 
 import msgspec
 
-from ....harness.app.documents import parse_documents
-from ....harness.app.input_ids import ID_PREFIX
-from ....harness.app.matching import OutputRecord
+from ....harness.tools.app.documents import parse_documents
+from ....harness.tools.app.input_ids import ID_PREFIX
+from ....harness.tools.app.matching import OutputRecord
 
 K = TypeVar("K", bound=Hashable)
 JSON = "json"

@@ -9,8 +9,8 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from ....harness.app.documents import parse_documents, parse_json_embedded_in_strings
-from ....harness.app.matching import OutputRecord, text_extractor
+from ....harness.tools.app.documents import parse_documents, parse_json_embedded_in_strings
+from ....harness.tools.app.matching import OutputRecord, text_extractor
 from ..aggregates.windows import iter_matching_fields
 from .ambiguous_matches import iter_string_leaves
 

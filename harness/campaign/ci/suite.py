@@ -40,11 +40,11 @@ from ...api.settings import ANY
 from ...files.text import read_text, read_toml
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
 from ...run.planning.plan import resolve_plan
+from ...tools.explore.branching.start import find_reason_against_branching
 from ..conditions import GateTest
 from ..decision import Requirements
 from ..definition import parse_test_options
 from ..expect import parse_expected_anomalies
-from ..explore.branching.start import find_reason_against_branching
 from ..resolution import Resolution, build_test_from_user_options
 
 OWN_FILE = "chaos.toml"
@@ -94,9 +94,9 @@ class Suite(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     corpus: str = CORPUS
     out: str = "chaos-runs"
     audits: tuple[dict[str, Any], ...] = ()
-    """The `[[audits]]` entries, which `harness.audit` parses."""
+    """The `[[audits]]` entries, which `harness.tools.audit` parses."""
     compose: tuple[dict[str, Any], ...] = ()
-    """The `[[compose]]` entries, which `harness.compose` parses."""
+    """The `[[compose]]` entries, which `harness.tools.compose` parses."""
     programs: tuple[dict[str, Any], ...] = ()
     """The `[[programs]]` entries, each a search of a program's crash states."""
     jobs: int | None = None

@@ -18,8 +18,8 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from ....harness.app.endpoints import PRIVATE_DIRECTORY, OutputKind, get_output_kind
 from ....harness.nodes.end_with_parent import kill_self_when_parent_exits
+from ....harness.tools.app.endpoints import PRIVATE_DIRECTORY, OutputKind, get_output_kind
 from ..config_template import substitute_placeholders
 
 VALUES = "CHAOS_CONTAINER_VALUES"

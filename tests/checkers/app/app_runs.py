@@ -20,7 +20,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.app.records import RecordGenerator
+from chaos_harness.harness.tools.app.records import RecordGenerator
 from chaos_harness.workloads.kafka.operations.records import decode_payload
 
 S = 1_000_000_000

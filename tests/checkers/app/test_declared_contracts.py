@@ -13,9 +13,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.app.expected_outputs import check_expected_outputs
-from chaos_harness.harness.app.comparison import Expectations, Input, Output
-from chaos_harness.harness.app.contract.evaluation import ExpectedOutput
-from chaos_harness.harness.app.matching import OutputRecord
+from chaos_harness.harness.tools.app.comparison import Expectations, Input, Output
+from chaos_harness.harness.tools.app.contract.evaluation import ExpectedOutput
+from chaos_harness.harness.tools.app.matching import OutputRecord
 from tests.checkers.app.app_runs import judged, run
 from tests.seeds import examples
 

@@ -14,7 +14,7 @@ from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inp
 from chaos_harness.checkers.app.final_reads import Observations
 from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.comparison import Input
+from chaos_harness.harness.tools.app.comparison import Input
 
 S = 1_000_000_000
 WORTH = [2, 3, 5, 7, 11, 13, 17, 19, 23, 29]

@@ -13,8 +13,8 @@ from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inp
 from chaos_harness.checkers.app.final_reads import Observations
 from chaos_harness.harness.api.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.comparison import Input, InputAnomaly, Output
-from chaos_harness.harness.app.matching import distinct_id_extractor
+from chaos_harness.harness.tools.app.comparison import Input, InputAnomaly, Output
+from chaos_harness.harness.tools.app.matching import distinct_id_extractor
 from chaos_harness.workloads.app.output_readers.sources import SqliteOutputReader
 
 S = 1_000_000_000

@@ -8,9 +8,9 @@ import pytest
 
 from chaos_harness.checkers.app.final_reads import Observations
 from chaos_harness.checkers.app.latency import _measure_backlog, list_waits
-from chaos_harness.harness.app.comparison import Input
 from chaos_harness.harness.impact.outages import Backlog, find_gaps, summarize
 from chaos_harness.harness.impact.spans import Span
+from chaos_harness.harness.tools.app.comparison import Input
 
 S = 1_000_000_000
 

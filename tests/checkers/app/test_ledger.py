@@ -10,7 +10,7 @@ from chaos_harness.checkers.app.causes.ledger import Ledger
 from chaos_harness.checkers.app.causes.run import Run
 from chaos_harness.harness.api.client_activity import ClientActivity, Fetched
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.app.comparison import Input, Output
+from chaos_harness.harness.tools.app.comparison import Input, Output
 from tests.checkers.app.app_scenarios import S, traced_events
 from tests.seeds import examples
 

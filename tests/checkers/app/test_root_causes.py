@@ -13,7 +13,7 @@ from chaos_harness.checkers.app.explain.causes import find_root_cause_of_anomaly
 from chaos_harness.checkers.app.explain.context import DiagnosisContext
 
 from chaos_harness.harness.api.client_activity import ClientActivity
-from chaos_harness.harness.app.comparison import Input, InputAnomaly, Output
+from chaos_harness.harness.tools.app.comparison import Input, InputAnomaly, Output
 from tests.checkers.app.app_runs import Named, assert_named, observed, possible, run
 from tests.checkers.app.app_scenarios import S, events, traced_events
 

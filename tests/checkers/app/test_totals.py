@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.checkers.app.aggregates.totals import Total, compare_final_totals
-from chaos_harness.harness.app.comparison import DeliveryGuarantee
+from chaos_harness.harness.tools.app.comparison import DeliveryGuarantee
 
 
 def totals(*values: float, key: str = "a", place: str = "sums/0") -> list[Total]:

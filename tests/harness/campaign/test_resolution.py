@@ -20,7 +20,6 @@ import chaos_harness
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.app.front_end import build_app_test
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.ineffective_options import describe_ineffective_options
@@ -35,6 +34,7 @@ from chaos_harness.harness.run.stored.repro import format_repro_command
 from chaos_harness.harness.testing import python_api
 from chaos_harness.harness.testing.pytest_options import OptionWarning
 from chaos_harness.harness.testing.pytest_plugin import Chaos
+from chaos_harness.harness.tools.app.front_end import build_app_test
 from tests.seeds import examples
 
 Options = dict[str, Any]

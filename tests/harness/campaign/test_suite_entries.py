@@ -8,19 +8,19 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.campaign.ci import searches
 from chaos_harness.harness.campaign.ci.suite import load_suite
-from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.campaign.probe import Probe
 from chaos_harness.harness.campaign.process_pool import ProcessPool
 from chaos_harness.harness.campaign.runs import sketch_run
 from chaos_harness.harness.cli import ci, ci_adapters, ci_audits, ci_programs
+from chaos_harness.harness.tools.explore import suite_entry
+from chaos_harness.harness.tools.explore.search import Exploration
 from tests.command_line import invoke
 
 QUICK = '[[tests]]\nname = "quick"\nsystem = "quorum"\nworkload = "register"\n'
 SEARCH = '[[tests]]\nname = "it"\nsystem = "quorum"\nworkload = "register"\nexplore = "1m"\n'
 KINDS = {
-    "search": (SEARCH, searches, "run_branching_search", 2),
+    "search": (SEARCH, suite_entry, "run_branching_search", 2),
     "adapter": (
         '[[tests]]\nname = "it"\nsystem = "store.toml"\nexplore = "1m"',
         ci_adapters,
@@ -83,7 +83,7 @@ def test_the_reports_outlast_the_seeds_and_the_recording(error, code, monkeypatc
 @pytest.mark.parametrize(("reached", "outcome"), [({}, "unknown"), ({"ring-left": 1}, "passed")])
 def test_a_search_must_reach_its_situations(reached, outcome, monkeypatch):
     found = Exploration(strategy="branch", runs=3, branches=45, checked=9, reached=reached)
-    monkeypatch.setattr(searches, "run_branching_search", lambda *_, **__: found)
+    monkeypatch.setattr(suite_entry, "run_branching_search", lambda *_, **__: found)
     Path("chaos.toml").write_text(f'{SEARCH}situations = ["ring-left"]')
     (test,) = json.loads(invoke("ci", "--json").stdout)["tests"]
     assert test["outcome"] == outcome

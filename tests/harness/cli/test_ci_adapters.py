@@ -9,9 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
-from chaos_harness.harness.campaign.explore import survey
-from chaos_harness.harness.campaign.explore.search import Cell, Exploration
 from chaos_harness.harness.cli import explore
+from chaos_harness.harness.tools.explore import survey
+from chaos_harness.harness.tools.explore.search import Cell, Exploration
 from tests.command_line import invoke
 
 STORE = Path(__file__).parents[2] / "plugins/one_file/unsynced_store.py"

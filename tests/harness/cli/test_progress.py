@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.explore.search import Exploration
 from chaos_harness.harness.cli.anomaly_watcher import AnomalyWatcher, count_anomalies
 from chaos_harness.harness.cli.progress import Progress, format_progress_line
 from chaos_harness.harness.cli.search_progress import format_search_progress
 from chaos_harness.harness.run.execution.execute import execute_and_check_planned_run
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.recording import RunProgress
+from chaos_harness.harness.tools.explore.search import Exploration
 
 
 class Terminal(io.StringIO):

@@ -10,10 +10,10 @@ from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.api.request_delay import RequestDelay
 from chaos_harness.harness.api.request_orders import RequestOrders
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.harness.clusters.links import Links
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.tools.explore.enumeration.repertoire import find_repertoire
 from chaos_harness.systems.clients.kafka.wire.request_matching import API_KEYS, REQUEST_MATCHERS
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from chaos_harness.harness.api.containers import Container, Image
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.app.endpoints import is_container_app
+from chaos_harness.harness.tools.app.endpoints import is_container_app
 from chaos_harness.systems.app.config_template import substitute_placeholders
 from chaos_harness.systems.app.containers.images import _describe_launch
 from chaos_harness.systems.app.containers.launcher import (

@@ -4,10 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from chaos_harness.harness.api.schedule import Fault, ScenarioStep, Schedule
-from chaos_harness.harness.app.checklist.scenario_runner import NOTHING_PENDING
-from chaos_harness.harness.app.scenarios import PENDING_OUTPUTS
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.tools.app.checklist.scenario_runner import NOTHING_PENDING
+from chaos_harness.harness.tools.app.scenarios import PENDING_OUTPUTS
 from tests.seeds import seeds
 from tests.systems.app.simulated_runs import build_spec
 

@@ -8,9 +8,9 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault
-from chaos_harness.harness.app.setup_topics import PrefilledRecord, SetupTopic, read_prefilled_records
-from chaos_harness.harness.app.state_directory import reset_state_directories
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.tools.app.setup_topics import PrefilledRecord, SetupTopic, read_prefilled_records
+from chaos_harness.harness.tools.app.state_directory import reset_state_directories
 from tests.systems.app.simulated_runs import build_spec, run_service, summarize
 
 pytestmark = pytest.mark.usefixtures("simulated_services")

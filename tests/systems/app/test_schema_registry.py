@@ -24,7 +24,7 @@ from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.app.contract.schemas import AvroSchema, ProtobufSchema, add_schema_id
+from chaos_harness.harness.tools.app.contract.schemas import AvroSchema, ProtobufSchema, add_schema_id
 from chaos_harness.systems.app.schema_registry import SchemaRegistry
 from chaos_harness.workloads.app.contract_session import ContractSession
 from chaos_harness.workloads.app.registry_client import RegistryClient

@@ -16,8 +16,8 @@ import pytest
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.topology import Topology
-from chaos_harness.harness.app import endpoints
-from chaos_harness.harness.app.calls import Call, drop_superseded_calls
+from chaos_harness.harness.tools.app import endpoints
+from chaos_harness.harness.tools.app.calls import Call, drop_superseded_calls
 from chaos_harness.systems.app.output_polling import poll_app_output_to_time_faults
 from chaos_harness.systems.app.system import reserve_port_without_listening
 from chaos_harness.workloads.app.output_readers import files as program_files

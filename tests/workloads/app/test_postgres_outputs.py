@@ -15,9 +15,9 @@ from click.testing import CliRunner
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.topology import Topology
-from chaos_harness.harness.app import endpoints
-from chaos_harness.harness.app.matching import distinct_id_extractor
 from chaos_harness.harness.cli.group import chaos
+from chaos_harness.harness.tools.app import endpoints
+from chaos_harness.harness.tools.app.matching import distinct_id_extractor
 from chaos_harness.systems.app.output_polling import poll_app_output_to_time_faults
 from chaos_harness.systems.app.system import reserve_port_without_listening
 from chaos_harness.workloads.app.output_readers.postgres import PostgresOutputReader, recreate_schema

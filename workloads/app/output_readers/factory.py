@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ....harness.api.workload import Test
-from ....harness.app import endpoints
-from ....harness.app.endpoints import OutputKind
+from ....harness.tools.app import endpoints
+from ....harness.tools.app.endpoints import OutputKind
 from .files import FileOutputReader
 from .http_calls import HttpCallReader
 from .postgres import PostgresOutputReader

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from ....harness.api.errors import UserError
-from ....harness.app.matching import Match
+from ....harness.tools.app.matching import Match
 from .sources import POLL_MS
 
 

@@ -10,11 +10,11 @@ from typing import Any
 import msgspec
 
 from ....harness.api.cluster import Cluster
-from ....harness.app.calls import PATH, Call, drop_superseded_calls
-from ....harness.app.endpoints import RECORDER
-from ....harness.app.matching import Match, OutputRecord
-from ....harness.app.recorder_client import query_recorder
-from ....harness.app.unique_keys import key_contains_input_id
+from ....harness.tools.app.calls import PATH, Call, drop_superseded_calls
+from ....harness.tools.app.endpoints import RECORDER
+from ....harness.tools.app.matching import Match, OutputRecord
+from ....harness.tools.app.recorder_client import query_recorder
+from ....harness.tools.app.unique_keys import key_contains_input_id
 from .sources import POLL_MS
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from ....harness.api.errors import UserError
-from ....harness.app.endpoints import SCHEMA
-from ....harness.app.matching import Match
-from ....harness.app.unique_keys import SAMPLE, describe_unique_key
+from ....harness.tools.app.endpoints import SCHEMA
+from ....harness.tools.app.matching import Match
+from ....harness.tools.app.unique_keys import SAMPLE, describe_unique_key
 from ...postgres_schema import SchemaLock, recreate_chaos_schema
 from .sources import SqliteOutputReader, convert_rows_for_history, quote_identifier
 

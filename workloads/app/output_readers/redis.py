@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from ....harness.api.errors import UserError
-from ....harness.app.matching import Match, OutputRecord
-from ....harness.app.unique_keys import LOCK, key_contains_input_id
+from ....harness.tools.app.matching import Match, OutputRecord
+from ....harness.tools.app.unique_keys import LOCK, key_contains_input_id
 from .redis_claim import OWNERSHIP_KEY, DatabaseClaim
 from .sources import SnapshotReader
 

@@ -15,9 +15,9 @@ import msgspec
 
 from ....harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ....harness.api.errors import UserError
-from ....harness.app.comparison import TABLE
-from ....harness.app.matching import Match
-from ....harness.app.unique_keys import SAMPLE, describe_unique_key
+from ....harness.tools.app.comparison import TABLE
+from ....harness.tools.app.matching import Match
+from ....harness.tools.app.unique_keys import SAMPLE, describe_unique_key
 from ...kafka.operations.records import decode_payload, format_record_for_history
 
 POLL_MS = 500

@@ -1,0 +1,119 @@
+"""The front end of `chaos app`, which converts between its options and the specification of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, TypeVar
+
+import msgspec
+
+from ...api.errors import UserError
+from ...api.front_end import Command, FrontEnd, Resolution
+from ...api.settings import format_setting_value
+from ...api.spec import Spec
+from ...campaign.definition import Test, apply_options_to_test, parse_test_options
+from ...campaign.resolution import Options, build_test_from_user_options
+from .command_name import abbreviate_command
+from .options import (
+    SYSTEMS,
+    end_run_with_checklist,
+    reconstruct_app_command,
+    split_app_options,
+    to_test_options,
+)
+from .scenarios import is_checklist_run
+from .settings import ADAPTIVE_WAIT, RECHECK_CONTRACT
+
+T = TypeVar("T", bound=Test)
+
+
+class AppFrontEnd(FrontEnd):
+    command = "app"
+    suite_key = "apps"
+    former_defaults: Mapping[str, Any] = {ADAPTIVE_WAIT: False}
+
+    def to_spec(self, entry: Mapping[str, Any], start: T, *, at: str, folder: Path) -> Resolution[T]:
+        if "program" not in entry:
+            raise UserError(f"{at}: 'program' is missing: set it to the application's command line")
+        options = {name: value for name, value in entry.items() if name != "program"}
+        return build_app_test(str(entry["program"]), options, start, at=at, folder=folder)
+
+    def to_command(self, spec: Spec) -> Command | None:
+        if (found := reconstruct_app_command(spec)) is None:
+            return None
+        implied, arguments = found
+        return Command(arguments=arguments, implied=implied)
+
+    def get_program(self, settings: Mapping[str, Any]) -> str:
+        return str(settings.get("app.command") or "")
+
+    def abbreviate_program(self, settings: Mapping[str, Any]) -> str:
+        return abbreviate_command(self.get_program(settings))
+
+    def describe_code(self, settings: Mapping[str, Any]) -> list[str]:
+        found = []
+        record = str(settings.get("app.record", ""))
+        if record.startswith("@") and ".py:" in record:
+            found.append(f"the Python function {record[1:]}")
+        if contract := settings.get("app.contract"):
+            found.append(f"the Python file {contract}")
+        if program := self.get_program(settings):
+            found.append(f"the application `{program}`")
+        if servers := settings.get("app.servers"):
+            found.append(f"the commands in {servers}")
+        return found
+
+    def recheck_settings(self, settings: Mapping[str, Any], changed: Mapping[str, Any]) -> dict[str, Any]:
+        merged = {**settings, **changed}
+        if contract := merged.pop(RECHECK_CONTRACT.name, ""):
+            merged["app.contract"] = contract
+        return {key: value for key, value in merged.items() if value != ""}
+
+
+def build_app_test(
+    program: str,
+    given: Options,
+    start: T,
+    *,
+    defaults: Options | None = None,
+    overrides: Options | None = None,
+    at: str = "",
+    folder: Path = Path(),
+    kind: str = "key",
+) -> Resolution[T]:
+    """Build the test definition for a user's Kafka application by applying the user's options to the
+    default test `start`.
+    """
+    (app_defaults, lower), (app_given, middle), (app_overrides, upper) = (
+        split_app_options(options or {}) for options in (defaults, given, overrides)
+    )
+    warnings: list[str] = []
+    if app_defaults.get("system", "broker") not in SYSTEMS:
+        warnings.append(
+            f"the default system '{app_defaults.pop('system')}' has no effect in an application test"
+        )
+    if {options.pop("workload", "program") for options in (lower, middle, upper)} != {"program"}:
+        warnings.append("--workload has no effect in an application test: remove it")
+    app = app_defaults | app_given | app_overrides
+    if app.get("bootstrap") and app.get("system"):
+        warnings.append("--system has no effect with --bootstrap, which uses an existing cluster")
+    try:
+        base = apply_options_to_test(to_test_options(program, app), start)
+    except UserError as error:
+        raise UserError(f"{at}: {error}" if at else str(error)) from None
+    resolved = build_test_from_user_options(
+        middle, base, defaults=lower, overrides=upper, at=at, folder=folder, kind=kind
+    )
+    for name in app:
+        key = "app.promise" if name == "expect" else f"app.{name}"
+        before, after = (format_setting_value(test.settings.get(key)) for test in (base, resolved.test))
+        if before != after:
+            warnings.append(f"--{name} has no effect, because --set {key} overrides it: remove one of them")
+    limited = any(
+        "time_limit_ms" in parse_test_options(options, type(start), at=at, folder=folder, kind=kind)
+        for options in (lower, middle, upper)
+    )
+    if not limited and is_checklist_run(resolved.test.nemesis, resolved.test.schedule):
+        resolved = msgspec.structs.replace(resolved, test=end_run_with_checklist(resolved.test))
+    return msgspec.structs.replace(resolved, warnings=(*warnings, *resolved.warnings))

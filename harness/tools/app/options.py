@@ -1,0 +1,149 @@
+"""Converts the options of an application test into `chaos test` options. Shared by `chaos app`, `[[apps]]`
+and `chaos.app`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, TypeVar
+
+import msgspec
+
+from ...api.errors import UserError, make_unknown_name_error
+from ...api.spec import Spec
+from .comparison import DeliveryGuarantee
+from .scenarios import CHECKLIST, DEFAULT_TIME_LIMIT_MS, ROUNDS, is_checklist_run
+
+S = TypeVar("S", bound=Spec)
+
+NEMESIS = EXISTING_CLUSTER_NEMESIS = CHECKLIST
+UNCOMMITTED = "uncommitted"
+"""The nemesis that chaos 0.2 added if the output was not a topic. The name is kept for compatibility."""
+EXISTING_CLUSTER_SYSTEM = "program-there"
+"""The system that uses the user's existing cluster."""
+TIMEOUT_SETTINGS = {"final.timeout.ms": 400_000}
+SYSTEMS = {"broker": "program", "kafka": "program-on-kafka"}
+"""Maps each `--system` value to the system that runs those brokers together with the application."""
+APP_OPTIONS = (
+    "input",
+    "output",
+    "instances",
+    "match",
+    "each",
+    "sum",
+    "count",
+    "record",
+    "contract",
+    "where",
+    "totals",
+    "per",
+    "schema",
+    "registry",
+    "config",
+    "topics",
+    "prefill",
+    "bootstrap",
+    "login",
+    "servers",
+)
+"""The options that describe the application. Each becomes the `app.*` setting of the same name."""
+REQUIRED = ("input", "output")
+DEFAULTS = {"instances": 2, "each": "", "expect": DeliveryGuarantee.EXACTLY_ONCE.value, "system": "broker"}
+"""The defaults of the application options, in every interface."""
+IMPLIED_SETTINGS = {"app.instances": 1}
+"""The value that applies to a spec without this setting, such as one that chaos 0.2 built from chaos.toml."""
+
+
+def split_app_options(given: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the options that describe the application, and the remaining options of the test."""
+    app = {
+        name: value
+        for name, value in given.items()
+        if name in (*APP_OPTIONS, "system") or (name == "expect" and value in list(DeliveryGuarantee))
+    }
+    rest = {name: value for name, value in given.items() if name not in app}
+    return {name: value for name, value in app.items() if value not in (None, "")}, rest
+
+
+def to_test_options(program: str, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert application options into `chaos test` options. Raises `UserError` if they are invalid.
+
+    `expect` is either a delivery guarantee or the expected anomalies.
+    """
+    for name in REQUIRED:
+        if not given.get(name):
+            raise UserError(
+                f"'{name}' is missing: "
+                f"specify the topic that the application {'reads' if name == 'input' else 'writes'}"
+            )
+    rest = {name: value for name, value in given.items() if name not in APP_OPTIONS}
+    cluster = str(rest.pop("system", "") or "broker")
+    if cluster not in SYSTEMS:
+        raise make_unknown_name_error("system", cluster, SYSTEMS)
+    there = bool(given.get("bootstrap"))
+    for name in ("login", "servers"):
+        if given.get(name) and not there:
+            raise UserError(
+                f"--{name} applies only to an existing cluster: specify the cluster with --bootstrap"
+            )
+    system = EXISTING_CLUSTER_SYSTEM if there else SYSTEMS[cluster]
+    settings = {
+        **TIMEOUT_SETTINGS,
+        **({"client.reports": True} if system == "program" else {}),
+        "app.command": program,
+        "app.instances": DEFAULTS["instances"],
+        **{f"app.{name}": given[name] for name in APP_OPTIONS if given.get(name) not in (None, "")},
+    }
+    if "app.each" in settings:
+        settings["app.each"] = str(settings["app.each"])
+    if rest.get("expect") in [promise.value for promise in DeliveryGuarantee]:
+        settings["app.promise"] = rest.pop("expect")
+    return {
+        "nemesis": NEMESIS,
+        "on": "local",
+        **rest,
+        "system": system,
+        "workload": "program",
+        "settings": {**settings, **dict(rest.get("settings", {}))},
+    }
+
+
+def end_run_with_checklist(test: S) -> S:
+    """Return a copy of a test that lasts as long as its checklist takes, for use without a time limit."""
+    settings = {ROUNDS: 1, **test.settings}
+    return msgspec.structs.replace(test, time_limit_ms=DEFAULT_TIME_LIMIT_MS, settings=settings)
+
+
+def reconstruct_app_command(spec: Spec) -> tuple[Spec, list[str]] | None:
+    """Reconstruct the `chaos app` arguments from the test specification `spec`. Return the specification
+    that those arguments alone produce, and the arguments. Return None if `chaos app` did not create
+    `spec`.
+
+    Any difference between `spec` and the base spec comes from general test options.
+    """
+    settings = {**IMPLIED_SETTINGS, **spec.settings}
+    program = spec.settings.get("app.command")
+    clusters = {system: name for name, system in SYSTEMS.items()} | {EXISTING_CLUSTER_SYSTEM: ""}
+    if program is None or spec.system not in clusters or not all(settings.get(f"app.{n}") for n in REQUIRED):
+        return None
+    if spec.bugs or spec.episodes or spec.workload != "program":
+        return None  # `chaos app` has no options for these.
+    given = {name: settings[f"app.{name}"] for name in APP_OPTIONS if f"app.{name}" in settings}
+    given |= {"system": clusters[spec.system], "expect": settings.get("app.promise", "")}
+    try:
+        test = to_test_options(program, given)
+    except UserError:
+        return None
+    if test["system"] != spec.system or not test["settings"].items() <= settings.items():
+        return None
+    words = [str(program)]
+    for name, value in given.items():
+        if str(value) not in ("", str(DEFAULTS.get(name))):
+            words += [f"--{name}", str(value)]
+    start = {name: test[name] for name in ("system", "workload", "nemesis", "settings")}
+    base = Spec(backend=test["on"], **start)
+    if is_checklist_run(spec.nemesis, spec.schedule):
+        is_default = ROUNDS in spec.settings and spec.time_limit_ms == DEFAULT_TIME_LIMIT_MS
+        # Every explicit time limit changes a checklist run, so none may be taken for the default.
+        base = end_run_with_checklist(base) if is_default else msgspec.structs.replace(base, time_limit_ms=0)
+    return base, words

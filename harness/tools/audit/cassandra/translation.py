@@ -1,0 +1,77 @@
+"""Expresses a configuration of Cassandra as a cluster of the quorum store with the profile `cassandra`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from ....api.errors import UserError
+from ....api.quantities import HOUR_MS
+from ....api.spec import Spec
+from ....run.planning.plan import resolve_plan
+from ..quorum.cluster import QUORUM, Cluster
+from ..quorum.scenarios import TIMEOUTS, WORKLOAD
+from .config import Configuration
+from .config.rules import READS, WRITES
+from .reduction import reduce_replicas
+
+_LEVELS = {"TWO": "2", "THREE": "3", "SERIAL": "QUORUM", "LOCAL_SERIAL": "LOCAL_QUORUM"}
+"""A serial read waits for a quorum, and finds no Paxos state for an ordinary write."""
+
+
+def describe_real_cluster(configuration: Configuration) -> Cluster:
+    """Return the replicas and levels. Raises `UserError` if a level needs more replicas than there are."""
+    replicas = tuple(each.replicas for each in configuration.data_centers if each.replicas)
+    levels = {READS: configuration.read_consistency, WRITES: configuration.write_consistency}
+    for name, level in levels.items():
+        if (needed := _LEVELS.get(level, "")).isdecimal() and int(needed) > sum(replicas):
+            raise UserError(
+                f"{configuration.find_origin(name)}: the level {level} needs {needed} replicas, but the "
+                f"keyspace has {sum(replicas)}, so every request fails: correct the level or the replication"
+            )
+    quorums = {
+        "read.quorum": _LEVELS.get(levels[READS], levels[READS]),
+        "write.quorum": _LEVELS.get(levels[WRITES], levels[WRITES]),
+    }
+    return Cluster(replicas=replicas, config=quorums)
+
+
+def build_cluster(configuration: Configuration) -> Cluster:
+    """Return the simulated cluster. Raises `UserError` if a level needs more replicas than there are."""
+    real = describe_real_cluster(configuration)
+    server, table = configuration.server, configuration.table
+    keeps_tombstones = table.only_purge_repaired_tombstones or table.tombstone_gc in ("repair", "disabled")
+    # Otherwise, `StorageService.prepareForReplacement` refuses a replacement that does not bootstrap.
+    may_skip_streaming = server.allow_unsafe_replace or configuration.product == "scylla"
+    settings = {
+        **TIMEOUTS,
+        **real.config,
+        "read.repair": "contacted" if table.read_repair == "BLOCKING" else "none",
+        "hinted.handoff.enabled": server.hinted_handoff_enabled,
+        # Whether later hints are not stored or earlier ones expire, the node lacks writes.
+        "max.hint.window.ms": min(server.max_hint_window_ms, 1000 * server.max_hint_ttl),
+        "gc.grace.ms": 0 if table.tombstone_gc == "immediate" else 1000 * table.gc_grace_seconds,
+        "tombstone.gc": "repair" if keeps_tombstones else "time",
+        "auto.bootstrap": server.auto_bootstrap,
+        "empty.disk": "serve" if may_skip_streaming and not server.auto_bootstrap else "stream",
+        **_translate_commit_log(configuration),
+    }
+    base = Spec(system=QUORUM, backend="sim", profile="cassandra", workload=WORKLOAD, settings=settings)
+    cluster = Cluster(replicas=reduce_replicas(real), base=base)
+    return replace(cluster, config=resolve_plan(cluster.build_spec()).spec.config)
+
+
+def _translate_commit_log(configuration: Configuration) -> dict[str, Any]:
+    server = configuration.server
+    if not configuration.keyspace.durable_writes:
+        # Writes are only in the memtable until it is flushed (`Keyspace.applyInternal`).
+        return {"commitlog.sync.period.ms": HOUR_MS, "commitlog.buffer.ms": HOUR_MS}
+    if server.commitlog_sync != "periodic":
+        # `GroupCommitLogService` also waits for the sync before it acknowledges a write.
+        return {"commitlog.sync": "batch"}
+    period_ms = max(1, server.commitlog_sync_period_ms)
+    # ScyllaDB loses the whole period when its process is killed: github.com/scylladb/scylladb/issues/16872.
+    if server.commitlog_is_buffered or configuration.product == "scylla":
+        return {"commitlog.sync.period.ms": period_ms, "commitlog.buffer.ms": period_ms}
+    return {"commitlog.sync.period.ms": period_ms}

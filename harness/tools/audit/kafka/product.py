@@ -1,0 +1,84 @@
+"""Kafka as a product that can be audited."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from ....api.advice import Advice
+from ....api.errors import UserError
+from ....api.registry import is_simulated
+from ..model import ReadOptions
+from ..product import Product, Target
+from .cluster import APACHE, BUNDLED, SAFE_REPLICAS
+from .config import Configuration, live_cluster
+from .config.advice import ADVICE
+from .config.formats.log_blocks import MARKER
+from .config.snapshot import Snapshot, SnapshotSource
+from .explanations import UNTESTED_OPERATIONS
+from .limits import FRESH_RECORDS, NO_LAG, ROOM_IN_BUFFER, SUBSCRIBED
+from .risks import RISKS
+from .subject import KafkaSubject
+
+KAFKA_VERSION = "kafka.version"
+
+
+def _load(files: ReadOptions, target: Target) -> KafkaSubject:
+    sources = {}
+    if isinstance(snapshot := target.snapshot, Snapshot):
+        sources[snapshot.bootstrap] = SnapshotSource(snapshot.bootstrap, "", snapshot=snapshot)
+        files = replace(files, paths=(*files.paths, snapshot.bootstrap))
+    if not files.paths:
+        raise UserError(
+            "no files to audit: pass them, as in `chaos audit server.properties producer.properties`, "
+            "or use --bootstrap HOST:PORT or --system quorum"
+        )
+    is_apache = target.system == APACHE
+    if is_apache and is_simulated(target.backend):
+        raise UserError(
+            "Apache Kafka cannot be simulated: pass --on local, "
+            "or omit --system to simulate the bundled broker"
+        )
+    extra = {key: value for key, value in files.overrides.items() if is_apache and key == KAFKA_VERSION}
+    overrides = {key: value for key, value in files.overrides.items() if key != KAFKA_VERSION}
+    if not is_apache and (version := files.overrides.get(KAFKA_VERSION)):
+        if files.kafka_version not in (None, version):
+            raise UserError(f"--set {KAFKA_VERSION} contradicts --kafka-version: pass only --kafka-version")
+        files = replace(files, kafka_version=version)
+    return KafkaSubject(replace(files, overrides=overrides), target.system, target.backend, extra, sources)
+
+
+def _explain_loss(configuration: Configuration, failures: Collection[str]) -> Advice | None:
+    if configuration.brokers > 1 or "lost-disk" not in failures:
+        return None
+    return ADVICE.build("one-broker", brokers=SAFE_REPLICAS)
+
+
+def _use_topic_name(configuration: Configuration, text: str) -> str:
+    topic = configuration.topic
+    return re.sub(r"\b(?:orders|events)/(?=\d)", lambda _: f"{topic}/" if topic else "partition ", text)
+
+
+KAFKA = Product(
+    label="Kafka",
+    systems={BUNDLED: "the bundled Kafka-compatible broker", APACHE: "Apache Kafka"},
+    load=_load,
+    real_systems=(APACHE,),
+    is_log=MARKER.search,
+    take_snapshot=lambda bootstrap, login, files: live_cluster.take_snapshot(bootstrap, login, files.topic),
+    detect_snapshot=lambda snapshot: (BUNDLED, None) if isinstance(snapshot, Snapshot) else None,
+    configuration_type=Configuration,
+    risks=RISKS,
+    conditional_scenarios={"lost-rack": "the racks of the brokers: pass --assume racks=N"},
+    general=(
+        *UNTESTED_OPERATIONS,
+        ADVICE.advice["redelivery"].cause,
+        *(condition.text for condition in (NO_LAG, FRESH_RECORDS, SUBSCRIBED, ROOM_IN_BUFFER)),
+        "power-loss-everywhere",
+    ),
+    advice=ADVICE,
+    explain_loss=_explain_loss,
+    rename=_use_topic_name,
+)

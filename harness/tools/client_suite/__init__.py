@@ -1,0 +1,1 @@
+"""The suite of `chaos client`, which tests the guarantees of a Kafka client library."""

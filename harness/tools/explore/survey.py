@@ -1,0 +1,268 @@
+"""The breadth-first start of a search on an adapter: a short run of each main workload under each fault."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from ...api import registry
+from ...api.errors import UserError
+from ...api.failures import PROVOKED_BY
+from ...api.settings import Value
+from ...api.spec import Spec
+from ...campaign.engine import Budget
+from ...campaign.executors import LOCAL
+from ...campaign.probe import MAIN_WORKLOADS
+from ...campaign.runs import Finding
+from ...run.checking.signatures import covers
+from ...run.planning.plan import list_declared_settings, resolve_plan
+from .cells import CALM, Cell
+from .enumeration.capacity import MAX_CLUSTERS, Capacity
+from .journal import open_journal
+from .loop import SearchLoop, Task
+from .omissions import find_control
+from .search import Exploration
+from .short_runs import Job, list_runs, run_job
+from .triggers import Options, Step, choose_next_trial, describe_trigger, list_options
+from .variants import get_fixed_settings
+from .workers import open_job_executor
+
+RUNS_PER_TRIAL = 2
+"""How many runs of the table go between two trials that narrow down the options."""
+
+
+class Survey:
+    """The strategy that makes the short runs. `obstacles` says why some workloads cannot run."""
+
+    record_type = Cell
+
+    def __init__(
+        self, spec: Spec, obstacles: Mapping[str, str], budget: Budget, root: Path, journal: Path | None
+    ) -> None:
+        self._budget = budget
+        self._root = root
+        self._journal = open_journal(journal, spec)
+        self.loop = SearchLoop(self, self._journal, budget)
+        self.cells: dict[tuple[str, str], Cell] = {}
+        self.found: dict[str, tuple[Finding, str | None]] = {}
+        """The first run of each signature."""
+        self.records: list[Cell] = []
+        self._specs: dict[str, dict[str, Spec]] = {}
+        """The test of each workload under each fault."""
+        self._waiting: list[Job] = []
+        self._calm: dict[str, Job] = {}
+        """The run without faults of each workload."""
+        self._options: dict[str, dict[str, Value]] = {}
+        self._trials: list[Cell] = []
+        self.is_over = False
+        self._unsettled: set[str] = set()
+        """The workloads whose run without faults, or its first trial, has not finished."""
+        self._triggers: dict[str, Step] = {}
+        """The options that provoke a failure without faults, by workload."""
+        self._omitted = _list_omitted_options(spec)
+        """The options that are known to provoke one. Its symptoms would differ from search to search."""
+        system = registry.load("systems", spec.system)
+        rows = []
+        for name in MAIN_WORKLOADS:
+            if registry.load("workloads", name).requires <= system.capabilities:
+                rows.append(self._plan_row(replace(spec, workload=name, nemesis="none"), obstacles.get(name)))
+        # Each workload begins without faults, and then with another fault, so that a short budget has all.
+        self._calm = {row[0].cell.workload: row[0] for row in rows if row}
+        self._unsettled.update(self._calm)
+        self._waiting += self._calm.values()
+        rows = [row[1:] for row in rows if row[1:]]
+        for turn in range(max(map(len, rows), default=0)):
+            self._waiting += [row[(turn + at) % len(row)] for at, row in enumerate(rows) if turn < len(row)]
+
+    def _plan_row(self, spec: Spec, obstacle: str | None) -> list[Job]:
+        runs = {}
+        try:
+            if not obstacle:
+                plan = resolve_plan(spec)
+                self._options[spec.workload] = list_options(plan, get_fixed_settings(spec, plan))
+                runs = self._specs[spec.workload] = dict(list_runs(spec, plan))
+        except UserError as error:
+            obstacle = str(error)
+        jobs = []
+        for fault in runs or [CALM]:
+            cell = Cell(
+                search=self._journal.search, workload=spec.workload, fault=fault, reason=obstacle or ""
+            )
+            self.cells[spec.workload, fault] = cell
+            jobs += [Job(cell, runs[fault], str(self._root))] if runs else []
+        return jobs
+
+    def run(self, cores: int | None, observe: Callable[[], object]) -> None:
+        with open_job_executor(LOCAL, cores or MAX_CLUSTERS) as (jobs, slots):
+            self.loop.run(jobs, slots if cores else Capacity().get_limit, observe)
+        self.is_over = True
+
+    @property
+    def runs(self) -> int:
+        return sum(each.status != "not run" for each in self.cells.values())
+
+    def _list_ready(self) -> list[Job]:
+        return [x for x in self._waiting if x.cell.fault == CALM or x.cell.workload not in self._unsettled]
+
+    def _take_job(self) -> Job | None:
+        if not (ready := self._list_ready()):
+            return None
+        self._waiting.remove(job := ready[0])
+        return job if job.cell.is_trial else self._turn_off(job, self._avoided)
+
+    def propose(self, *, may_run: bool) -> Task[Any, Any] | None:
+        if not may_run or (job := self._take_job()) is None:
+            return None
+        # One failed trial that has waited in full has shown what else goes wrong without faults.
+        has_waited = any(each.findings and each.workload == job.cell.workload for each in self._trials)
+        if not (job.cell.is_trial and has_waited):
+            job = replace(job, known=tuple(finding.name for finding, _ in self.found.values()))
+        return Task(
+            function=run_job,
+            job=job,
+            finish=self._finish,
+            abandon=lambda reason: self._finish(replace(job.cell, status="unknown", reason=reason)),
+            backend=job.spec.backend,
+        )
+
+    def _finish(self, cell: Cell) -> Cell | None:
+        if cell.status == "unknown" and not (cell.folder or self.runs or self.loop.is_stopping):
+            raise UserError(cell.reason)  # The first cluster did not start.
+        is_cut_short = cell.status == "not run" or (cell.status == "unknown" and self.loop.is_stopping)
+        return None if is_cut_short else cell
+
+    def apply(self, record: Cell) -> None:
+        self.records.append(record)
+        if not record.is_extra:
+            self._enter(record)
+        for signature, finding in record.findings.items():
+            if finding.signature or not any(
+                covers(each, signature) for each in self.found.keys() - self._cured
+            ):
+                self.found.setdefault(signature, (finding, record.folder))
+
+    def _enter(self, record: Cell) -> None:
+        """Put a run into the table or among the trials, and queue the run that follows from it."""
+        place = record.place
+        self._waiting = [each for each in self._waiting if each.cell.place != place]
+        if record.is_trial:
+            self._trials.append(record)
+        else:
+            before, self.cells[place] = self.cells.get(place), record
+            # The verdict requires that each run has one, so retry it once.
+            is_retried = record.status == "unknown" and not record.unrecovered
+            if is_retried and before and before.is_missing:
+                self._waiting.insert(0, Job(before, self._specs[place[0]][place[1]], str(self._root)))
+                return
+        if record.fault == CALM and record.workload in self._calm:
+            self._look_for_trigger(self.cells[place])
+
+    def _look_for_trigger(self, cell: Cell) -> None:
+        """Queue the next trial of a workload that has failed without faults, or apply their result.
+
+        An accepted failure counts, because it hides other bugs just as well.
+        """
+        options = {
+            name: off for name, off in self._options[cell.workload].items() if name not in cell.without
+        }
+        runs = [
+            (
+                Options(each.without.keys() - cell.without),
+                each.signatures if _is_conclusive(each, cell) else None,
+            )
+            for each in self._trials
+            if each.workload == cell.workload
+        ]
+        trials = dict(runs)
+        failure = cell.signatures if cell.signatures - cell.failed_checks else frozenset()
+        step = choose_next_trial(cell.workload, list(options), failure, trials)
+        if step.options and step.trial is None and sum(off >= step.options for off, _ in runs) == 1:
+            step = step._replace(trial=step.options)  # One run can pass by chance.
+        self._triggers[cell.workload] = step
+        settings = self._get_settings(cell.workload, step.options)
+        trigger = describe_trigger(step, runs, settings) if settings else ""
+        self.cells[cell.workload, CALM] = replace(
+            cell,
+            trigger=trigger,
+            avoided=sorted(step.cured),
+            options=sorted(step.options) if step.trial is None else [],
+        )
+        if trials or step.trial is None:
+            self._unsettled.discard(cell.workload)
+        if step.trial is not None:
+            job = self._turn_off(self._calm[cell.workload], step.trial.union(cell.without))
+            # The first trial shows a way past the bug. The others only narrow it down, so they can wait.
+            queued = [at + 1 for at, each in enumerate(self._waiting) if each.cell.is_trial]
+            position = max(queued, default=0) + RUNS_PER_TRIAL if trials else 0
+            self._waiting.insert(position, replace(job, cell=replace(job.cell, is_trial=True)))
+
+    @property
+    def _avoided(self) -> Options:
+        return self._omitted.union(*(each.options for each in self._triggers.values()))
+
+    @property
+    def _cured(self) -> set[str]:
+        """The signatures that the later runs avoid. If one recurs, it has another cause."""
+        return {signature for each in self._triggers.values() for signature in each.cured}
+
+    def _turn_off(self, job: Job, names: Collection[str]) -> Job:
+        without = self._get_settings(job.spec.workload, names)
+        spec = replace(job.spec, settings={**job.spec.settings, **without})
+        return replace(job, cell=replace(job.cell, without=without), spec=spec)
+
+    def _get_settings(self, workload: str, names: Collection[str]) -> dict[str, Value]:
+        return {name: off for name, off in self._options.get(workload, {}).items() if name in names}
+
+    def adapt(self, spec: Spec) -> Spec:
+        """Return the test for the deeper search, without the options that provoke a failure.
+
+        It accepts the findings that need no fault, which it would otherwise attribute to each fault in turn.
+        """
+        calm = (each for each in self.records if not each.has_faults)
+        known = sorted({signature for each in calm for signature in each.findings} - {"", *self._cured})
+        settings = {**spec.settings, **self._get_settings(spec.workload, self._avoided)}
+        return replace(spec, settings=settings, accept=(*spec.accept, *known))
+
+    def add_to(self, exploration: Exploration) -> None:
+        """Add the short runs to the result of the deeper search."""
+        reduced = {finding.signature for finding, _ in exploration.found}
+        exploration.found += [each for signature, each in self.found.items() if signature not in reduced]
+        exploration.survey = [*map(self._add_control, self.cells.values()), *self._trials]
+        exploration.extra_runs = [self._add_control(each) for each in self.records if each.is_extra]
+        exploration.runs += self.runs + len(self._trials) + len(exploration.extra_runs)
+        exploration.seconds = round(self._budget.elapsed_seconds, 2)
+        for cell in (each for each in exploration.short_runs if each.status == "unknown"):
+            exploration.unknown += 1
+            if cell.unrecovered:
+                exploration.unrecovered = exploration.unrecovered or (cell.reason, cell.folder)
+
+    def list_judged(self) -> list[Cell]:
+        """Return the finished runs that decide the blame."""
+        return self.records
+
+    def _add_control(self, cell: Cell) -> Cell:
+        control = find_control(cell, self.list_judged()) if cell.has_failed and cell.has_faults else None
+        return replace(cell, control="passed" if control.has_passed else "failed") if control else cell
+
+
+def _list_omitted_options(spec: Spec) -> Options:
+    """Return the options that the accepted signatures name. Raises `UserError` for an unknown one."""
+    parts = (each.partition(":") for each in spec.accept)
+    named = Options(option for kind, _, option in parts if kind == PROVOKED_BY)
+    system = registry.load("systems", spec.system)
+    workloads = (registry.load("workloads", name) for name in MAIN_WORKLOADS)
+    settings = (setting for each in workloads for setting in list_declared_settings(system, each))
+    if unknown := named - {each.name for each in settings if each.off is not None}:
+        raise UserError(
+            f"--accept {PROVOKED_BY}:{min(unknown)}: no workload has this option: "
+            "copy the signature from the summary of a search"
+        )
+    return named
+
+
+def _is_conclusive(trial: Cell, failure: Cell) -> bool:
+    """Return False if the trial may lack an anomaly only because it did not look for it."""
+    return trial.status != "unknown" and not (trial.is_partial and failure.signatures - trial.signatures)

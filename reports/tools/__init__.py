@@ -1,0 +1,1 @@
+"""The reports of the optional products in `harness.tools`."""

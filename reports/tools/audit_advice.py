@@ -1,0 +1,175 @@
+"""Collects the advice of an audit under headings, so that every output shows the same blocks."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterator, Sequence
+from math import inf
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ...harness.api.advice import Advice, Step
+from ...harness.api.impact import Impact
+from ...harness.tools.audit.experiments.assessment import RiskResult
+from ...harness.tools.audit.experiments.fixes import Fix, format_settings_change
+from ...harness.tools.audit.experiments.side_effects import SideEffect
+from ...harness.tools.audit.run import AuditResult
+from ..advice import LABEL_WIDTH, format_advice
+from ..impact import describe_change
+
+MAX_NAMED_TOPICS = 3
+MAX_INLINE_LENGTH = 160
+"""The longest step that a sentence includes, with its warnings."""
+RISK_STATES = {
+    "found": "data was lost",
+    "inconclusive": "inconclusive",
+    "not-tested": "not tested",
+    "not-found": "no data was lost",
+    "accepted": "accepted",
+}
+
+
+class Block(NamedTuple):
+    """A piece of advice under a heading. The heading can name a change, so neither is shown alone."""
+
+    heading: str
+    advice: Advice
+    names: tuple[str, ...] = ()
+    """The scenarios, limits, risks or flaws that it is for."""
+
+
+def name_topics(topics: Sequence[str], limit: int | None = MAX_NAMED_TOPICS) -> str:
+    shown = topics[:limit]
+    return ", ".join(shown) + (f" and {len(topics) - len(shown):,} more" if topics[len(shown) :] else "")
+
+
+def has_warnings(advice: Advice) -> bool:
+    """Return True if the settings alone do not say how to follow `advice` safely."""
+    return any(step.describe() != step.text for step in advice.safe_steps)
+
+
+def describe_inline(advice: Advice) -> str:
+    """Return the question, or the only step with its warnings if it is short. Otherwise return nothing."""
+    steps = advice.safe_steps
+    text = steps[0].describe() if len(steps) == 1 and not steps[0].command else ""
+    return advice.question or (text if len(text) <= MAX_INLINE_LENGTH else "")
+
+
+def name_fix(fix: Fix) -> str:
+    topics = f" ({name_topics(fix.topics)})" if fix.topics else ""
+    return f"{'Fix' if fix.required else 'Optional fix'} for {', '.join(fix.prevents)}{topics}"
+
+
+def describe_fix(fix: Fix) -> str:
+    return f"{name_fix(fix)}: {format_settings_change(fix.change)}"
+
+
+def build_fix_block(fix: Fix) -> Block:
+    """Return the steps of a fix, with the cost that the runs have measured on the last change."""
+    advice = _add_cost(fix.advice or _read_earlier_fix(fix), fix)
+    if fix.alternative and advice.alternative:
+        advice = replace(advice, alternative=_add_cost(advice.alternative, fix.alternative))
+    return Block(describe_fix(fix), advice, fix.prevents)
+
+
+def _add_cost(advice: Advice, fix: Fix) -> Advice:
+    if not (advice.steps and (cost := describe_cost(fix))):
+        return advice
+    *others, last = advice.steps
+    last = replace(last, cost="; ".join(filter(None, (last.cost, f"with the whole fix, {cost}"))))
+    return replace(advice, steps=(*others, last))
+
+
+def describe_cost(fix: Fix) -> str:
+    """Return the failures that now stop writes, and the measures of the other whose outage grows most."""
+    cost, parts = fix.cost, []
+    if cost.unavailable:
+        parts.append(f"writes now stop during {', '.join(cost.unavailable)}")
+    if fix.stops and not fix.alternative:
+        parts.append("no alternative that chaos tried avoids that")
+
+    def rank(name: str) -> tuple[bool, bool, bool, float]:
+        before, after = cost.impacts[name]
+        growth = after.writes.longest_s - before.writes.longest_s if before.writes and after.writes else -inf
+        return name in fix.prevents, growth > -inf, name not in cost.unavailable, growth
+
+    if name := max(cost.impacts, key=rank, default=""):
+        parts.append(describe_impacts(name, *cost.impacts[name]))
+    return "; ".join(filter(None, parts))
+
+
+def describe_impacts(failure: str, before: Impact, after: Impact) -> str:
+    change = describe_change(before, after)
+    return change and f"under {failure}{', in simulation' * after.simulated}: {change}"
+
+
+def _read_earlier_fix(fix: Fix) -> Advice:
+    """Releases up to 0.9 stored only texts, whose order is unknown."""
+    texts = [*fix.requirements, *(patch.note for patch in fix.patches if patch.note)]
+    return Advice(steps=(Step(text=f"set {format_settings_change(fix.change)}", cost=" ".join(texts)),))
+
+
+def read_risk_advice(risk: RiskResult) -> Advice:
+    step = Step(text=risk.advice[:1].lower() + risk.advice[1:])
+    return risk.full_advice or Advice(cause=risk.problem, steps=(step,))
+
+
+def read_side_effect_advice(effect: SideEffect) -> Advice:
+    return effect.advice or Advice(cause=effect.cause, steps=(Step(text=effect.remedy),))
+
+
+def describe_risk(risk: RiskResult) -> str:
+    """Return the heading of a risk."""
+    heading = f"{risk.name} ({RISK_STATES[risk.state]})"
+    if risk.state == "accepted":
+        return heading
+    accept = "" if risk.state == "not-found" else f" To accept the risk, pass --accept {risk.name}."
+    return f"{heading}, {risk.origin}.{accept}"
+
+
+def build_risk_block(risk: RiskResult) -> Block:
+    advice = Advice() if risk.state == "accepted" else read_risk_advice(risk)
+    return Block(describe_risk(risk), advice, (risk.name,))
+
+
+def list_loss_blocks(result: AuditResult) -> Iterator[Block]:
+    """Yield the advice for the losses that decide the verdict and have no verified fix."""
+    failures = [name for cause in result.causes for name in cause.failures]
+    if result.inputs and failures and (advice := result.product.explain_loss(result.inputs, failures)):
+        yield Block("No setting prevents the loss", advice, tuple(dict.fromkeys(failures)))
+        return
+    for cause in result.causes:
+        if cause.advice and not cause.verified:
+            topics = f" ({name_topics(cause.topics)})" if cause.topics else ""
+            change = format_settings_change(dict(cause.change))
+            heading = f"Not verified, for {', '.join(cause.failures)}{topics}: {change}"
+            yield Block(heading, cause.advice, cause.failures)
+
+
+def list_deciding_blocks(result: AuditResult) -> Iterator[Block]:
+    """Yield the advice that bears on the verdict: the required fixes, the open risks and tolerated flaws."""
+    yield from (build_fix_block(fix) for fix in result.fixes if fix.required)
+    yield from list_loss_blocks(result)
+    for risk in result.risks:
+        if risk.state not in ("accepted", "not-found") and not risk.advisory:
+            yield build_risk_block(risk)
+    for flaw in result.flaws:
+        if flaw.decides and flaw.advice and flaw.advice.safe_steps:
+            yield Block(f"{flaw.name}, a known flaw of {flaw.release}", flaw.advice, (flaw.name,))
+
+
+def wrap_advice(advice: Advice, width: int, indent: str = "  ") -> list[str]:
+    """Return the lines of `advice` for a terminal. Commands stay on one line, so that they can be copied."""
+    hanging = indent + " " * (LABEL_WIDTH + 1)
+    return [
+        wrapped
+        for line in format_advice(advice, indent)
+        for wrapped in (
+            [line]
+            if line[: len(hanging)].strip() in ("run", "check", "")
+            else textwrap.wrap(
+                line, width, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False
+            )
+        )
+    ]

@@ -1,0 +1,39 @@
+"""The HTML page of a search: its findings, what it tried and reached, and where its time went."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from urllib.parse import quote
+
+from markupsafe import Markup
+
+from ...harness.api.formatting import shorten_path
+from ...harness.api.masking import mask_secrets_in_text
+from ...harness.files.atomic_write import write_atomically
+from ...harness.tools.explore.search import Exploration
+from ..html import REPORT, _read_report_asset_file, get_jinja_environment
+from .survey import build_table, describe_suite, format_adoption, list_notes
+
+
+def write_search_page(
+    path: Path, search: Exploration, title: str, verdict: str, findings: Sequence[object]
+) -> None:
+    """Write the page. Each finding is a `Finding`, its run directory and its labelled details. Raises
+    `OSError`.
+    """
+
+    def link(folder: str | None) -> str:
+        report = Path(folder or "", REPORT)
+        return quote(os.fsencode(os.path.relpath(report, path.parent))) if folder and report.exists() else ""
+
+    style = Markup("".join(_read_report_asset_file(f"templates/{name}.css") for name in ("style", "search")))
+    values = {"search": search, "title": title, "verdict": verdict, "findings": findings}
+    values |= {"table": build_table(search.survey), "notes": list(list_notes(search.survey))}
+    if search.suite:
+        values["suite_path"] = shorten_path(search.suite.path)
+        values |= {"suite_size": describe_suite(search.suite), "adoption": format_adoption(search.suite)}
+    page = get_jinja_environment().get_template("search.html.j2").render(values, link=link, style=style)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_atomically(path, mask_secrets_in_text(page).encode(errors="replace"))
