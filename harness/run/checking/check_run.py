@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 import msgspec
 
@@ -18,6 +20,7 @@ from ...api.impact import Impact
 from ...api.masking import mask_secrets_in_text
 from ...api.results import ControlRun
 from ...api.spec import Spec
+from ...api.stated_guarantee import Terms
 from ...api.system import System
 from ...api.wall_time import find_absences
 from ...explain.flaws import RunControl, name_flaws
@@ -69,6 +72,48 @@ def check_and_explain(
     """
     # Explanations quote the settings and problems.
     spec = mask_secrets_in_spec(spec)
+    _mask_secrets_in_recording(recording)
+    terms = recording.terms or system.get_terms()
+    context = _build_context(spec, recording, terms, options)
+    nemesis_on = scheduled > 0 or spec.nemesis != "none"
+    result = compute_verdict(
+        history,
+        context,
+        checkers,
+        scheduled=scheduled if nemesis_on else None,
+        problems=recording.problems,
+        failures=recording.failures,
+        accepted=spec.accept,
+        signs=context.has_signatures,
+        strict=strict,
+        final_ns=recording.phases.final_ns,
+    )
+    _explain_anomalies(result, system, history, context)
+    if recording.phases.read_back_ns is None:
+        result.unread_because = list_accepted_ends(recording.failures, spec.accept) or msgspec.UNSET
+    result.situations = system.count_situations(recording.events)
+    # A stored run lacks the settings that later releases have added.
+    config = fill_default_settings(system, spec.config)
+    _add_guarantee(result, spec, system, config)
+    if recording.excess is not None:
+        result.excess = recording.excess
+        result.results = blame_schedule(result.results, recording.excess, history)
+    result.model = system.describe_model(config) or msgspec.UNSET
+    _attribute_flaws(result, system, config, history, recording, spec.accept, run_control)
+    driver = spec.driver or (terms.driver if terms else "")
+    result.results = review_blame(result.results, history, config, terms, driver)
+    result.terms = terms or msgspec.UNSET
+    result.remarks += (*_list_remarks(result, spec, system, config, history), *recording.remarks)
+    _suggest_driver_check(result, spec)
+    _add_unshown_hazards(result, spec, system, checkers)
+    if history.operations and spec.workload in registry.list_names("workloads"):
+        with _warn_on_error(result):
+            result.impact = measure_impact(spec, system, history, context, result, recording.phases)
+    _add_seed_and_versions(result, spec, recording)
+    return result
+
+
+def _mask_secrets_in_recording(recording: Recording) -> None:
     recording.cleanup = [mask_secrets_in_text(line) for line in recording.cleanup]
     recording.problems = [
         msgspec.structs.replace(
@@ -76,14 +121,18 @@ def check_and_explain(
         )
         for each in recording.problems
     ]
+
+
+def _build_context(
+    spec: Spec, recording: Recording, terms: Terms | None, options: Mapping[str, object] | None
+) -> CheckContext:
     begun_ns = recording.phases.main_ns or 0
     ended_ns = recording.phases.main_end_ns or 0
     faults = spec.schedule.faults if spec.schedule else ()
     delays_ms = sum(each.delay_ms for fault in faults for each in fault.conditions)
     waited_ms = sum(wait.seconds for wait in recording.waits) * 1000 + delays_ms
     waited_ms = min(waited_ms, spec.config.get(OVERTIME.name, 0))
-    terms = recording.terms or system.get_terms()
-    context = CheckContext(
+    return CheckContext(
         system=spec.system,
         workload=spec.workload,
         config=terms.apply(spec.config) if terms else spec.config,
@@ -98,74 +147,66 @@ def check_and_explain(
         is_overloaded=recording.is_overloaded,
         probing=recording.probing,
     )
-    nemesis_on = scheduled > 0 or spec.nemesis != "none"
-    result = compute_verdict(
-        history,
-        context,
-        checkers,
-        scheduled=scheduled if nemesis_on else None,
-        problems=recording.problems,
-        failures=recording.failures,
-        accepted=spec.accept,
-        signs=context.has_signatures,
-        strict=strict,
-        final_ns=recording.phases.final_ns,
-    )
+
+
+@contextlib.contextmanager
+def _warn_on_error(result: RunResult) -> Iterator[None]:
+    """Turn an error in an explanation into a warning of `result`, so that the verdict is not lost."""
     warnings = list(result.warnings)
     with explaining(warnings):
-        result.results = add_server_events(
-            result.results, history, context, spec.concurrency, system.find_protocol_violations
-        )
-    with explaining(warnings):
-        result.results = add_needed_steps(result.results, history, context)
+        yield
     result.warnings = tuple(warnings)
-    if recording.phases.read_back_ns is None:
-        result.unread_because = list_accepted_ends(recording.failures, spec.accept) or msgspec.UNSET
-    result.situations = system.count_situations(recording.events)
-    # A stored run lacks the settings that later releases have added.
-    config = fill_default_settings(system, spec.config)
+
+
+def _explain_anomalies(result: RunResult, system: System, history: History, context: CheckContext) -> None:
+    with _warn_on_error(result):
+        result.results = add_server_events(
+            result.results, history, context, context.concurrency, system.find_protocol_violations
+        )
+    with _warn_on_error(result):
+        result.results = add_needed_steps(result.results, history, context)
+
+
+def _add_guarantee(result: RunResult, spec: Spec, system: System, config: dict[str, Any]) -> None:
     result.promise = system.describe_guarantee(config)
     result.guarantees_anything = system.guarantees_anything(config)
     if result.guarantees_anything and spec.workload in registry.list_names("workloads"):
         workload = registry.load("workloads", spec.workload)
         result.promise = workload.describe_guarantee(fill_default_settings(workload, config), result.promise)
-    if recording.excess is not None:
-        result.excess = recording.excess
-        result.results = blame_schedule(result.results, recording.excess, history)
-    result.model = system.describe_model(config) or msgspec.UNSET
-    _attribute_flaws(result, system, config, history, recording, spec.accept, run_control)
-    driver = spec.driver or (terms.driver if terms else "")
-    result.results = review_blame(result.results, history, config, terms, driver)
-    result.terms = terms or msgspec.UNSET
-    result.remarks += (
-        *(describe_terms(config, terms) if terms else ()),
+
+
+def _list_remarks(
+    result: RunResult, spec: Spec, system: System, config: dict[str, Any], history: History
+) -> tuple[str, ...]:
+    return (
+        *(describe_terms(config, result.terms) if result.terms else ()),
         *system.get_verdict_notes(msgspec.structs.replace(spec, config=config), history, result.anomalies),
         *describe_strict_power_loss(spec.config, history, result.anomalies),
         *describe_unflushed_setup(spec.config, history, result.anomalies),
-        *recording.remarks,
     )
+
+
+def _suggest_driver_check(result: RunResult, spec: Spec) -> None:
     if spec.driver and result.anomalies:
         doctor = shlex.join(["chaos", "doctor", "--system", spec.system, "--driver", spec.driver])
         result.remarks += (
             f"the cause may also be the driver or its library: check the driver with `{doctor}`",
         )
+
+
+def _add_unshown_hazards(result: RunResult, spec: Spec, system: System, checkers: tuple[str, ...]) -> None:
     if result.ops.get("ok"):
         found = {anomaly.name for each in result.results for anomaly in each.anomalies}
-        warnings = list(result.warnings)
-        with explaining(warnings):
+        with _warn_on_error(result):
             result.not_shown = merge_unshown(list_hazards(spec, system, checkers), found) or msgspec.UNSET
-        result.warnings = tuple(warnings)
-    if history.operations and spec.workload in registry.list_names("workloads"):
-        warnings = list(result.warnings)
-        with explaining(warnings):
-            result.impact = measure_impact(spec, system, history, context, result, recording.phases)
-        result.warnings = tuple(warnings)
+
+
+def _add_seed_and_versions(result: RunResult, spec: Spec, recording: Recording) -> None:
     result.seed = spec.seed
     result.chaos_version = spec.chaos_version
     started = get_event_kind(Listening)
     versions = (event.fields.get("version") for event in recording.events if event.kind == started)
     result.versions = tuple(dict.fromkeys(str(version) for version in versions if version))
-    return result
 
 
 def summarize_tested(
@@ -219,9 +260,7 @@ def _attribute_flaws(
             controls[flaws] = run_control(flaws) if run_control else None
         return controls[flaws]
 
-    warnings = list(result.warnings)
-    with explaining(warnings):
+    with _warn_on_error(result):
         result.results = name_flaws(result.results, system, config, history, recording.events, run_once)
         waive_flaws(result, accepted, run_once)
-    result.warnings = tuple(warnings)
     result.controls = tuple(filter(None, controls.values())) or msgspec.UNSET

@@ -249,6 +249,54 @@ def compute_verdict(
     `final_ns` is the start of the final reads.
     """
     failures = review_stalls(failures, problems, accepted)
+    findings = _Findings(failures, _list_problems(failures, problems, history), list(history.warnings))
+    has_stalled = any(each.kind == STALL and not each.doubt for each in failures)
+    context = msgspec.structs.replace(context, checkers=tuple(checkers), has_stalled=has_stalled)
+    loaded = [(name, registry.load("checkers", name)) for name in checkers]
+    _run_checkers(findings, loaded, history, context)
+    _keep_proven_anomalies(findings, history, context, final_ns)
+    has_anomaly = any(result.verdict is Verdict.INVALID for result in findings.results)
+    # A violation may hide or explain others, so nothing is claimed after one, even if it is accepted.
+    findings.held = {} if has_anomaly else _describe_held(loaded, findings.results, context)
+    if signs:
+        findings.results = sign_results(findings.results, context.workload, history, accepted)
+    if has_anomaly:
+        _excuse_symptoms(findings, context, accepted, signs=signs)
+    findings.results = add_failures(findings.results, findings.failures, history, accepted)
+    # An accepted failure must not block a gate by cutting the run short.
+    if has_accepted_end(findings.failures, accepted):
+        strict = False
+        _excuse_early_end(findings)
+    strict = strict or not history.outcome_counts
+    if not strict:
+        findings.results = [ignore_low_coverage(result) for result in findings.results]
+    is_checked = any(checker.checks_coverage for _, checker in loaded)
+    _assess_coverage(findings, history, scheduled, is_checked=is_checked, strict=strict)
+    return _merge_findings(findings, history, context, strict=strict)
+
+
+class _Findings(msgspec.Struct):
+    """The evidence for a verdict, which the steps of `compute_verdict` collect and revise."""
+
+    failures: Sequence[Failure]
+    problems: list[Problem]
+    warnings: list[str]
+    results: list[Result] = []
+    doubts: list[Problem] = []
+    """The reasons for an `unknown` verdict that are not stored as problems of the run."""
+    thin: list[str] = []
+    """The reasons why too few operations succeeded."""
+    remarks: list[str] = []
+    faults: dict[str, int] = {}
+    held: dict[str, str] = {}
+    unproven: tuple[str, ...] = ()
+    masked: tuple[str, ...] = ()
+
+
+def _list_problems(
+    failures: Sequence[Failure], problems: Sequence[Problem], history: History
+) -> list[Problem]:
+    """Return the problems of the run, including the failures whose cause is not established."""
     doubtful = [
         Problem(f"{each.describe()}; {each.doubt}", of_cluster=True, code=f"{UNPROVEN}{each.kind}")
         for each in failures
@@ -256,67 +304,85 @@ def compute_verdict(
     ]
     # A cluster that did not recover explains the other problems, so it comes first.
     found = sorted(dict.fromkeys([*doubtful, *problems]), key=lambda problem: problem.code not in UNRECOVERED)
-    found = [_with_last_client_error(problem, history) for problem in found]
-    has_stalled = any(each.kind == STALL and not each.doubt for each in failures)
-    context = msgspec.structs.replace(context, checkers=tuple(checkers), has_stalled=has_stalled)
-    judges = [registry.load("checkers", name) for name in checkers]
-    if context.foreign and all(checker.operations for checker in judges):
-        reject_unknown_operations(history, {f for checker in judges for f in checker.operations})
-    warnings = list(history.warnings)
-    results = []
-    valueless: list[Problem] = []
-    for name, checker in zip(checkers, judges, strict=True):
-        meant = normalize_history_for_checker(history, checker, context, warnings)
-        results.append(_run_checker_and_catch_errors(name, checker, meant, context, found, warnings))
+    return [_with_last_client_error(problem, history) for problem in found]
+
+
+def _run_checkers(
+    findings: _Findings, checkers: Sequence[tuple[str, Checker]], history: History, context: CheckContext
+) -> None:
+    if context.foreign and all(checker.operations for _, checker in checkers):
+        reject_unknown_operations(history, {f for _, checker in checkers for f in checker.operations})
+    for name, checker in checkers:
+        meant = normalize_history_for_checker(history, checker, context, findings.warnings)
+        findings.results.append(
+            _run_checker_and_catch_errors(name, checker, meant, context, findings.problems, findings.warnings)
+        )
         if context.foreign:
-            valueless = valueless or find_missing_values(history, meant)
-    remarks = []
-    if any(problem.code == READS_SKIPPED for problem in found):
+            findings.doubts = findings.doubts or find_missing_values(history, meant)
+
+
+def _keep_proven_anomalies(
+    findings: _Findings, history: History, context: CheckContext, final_ns: int | None
+) -> None:
+    """Withdraw the anomalies that skipped final reads, an overload or another anomaly can explain."""
+    results = findings.results
+    if any(problem.code == READS_SKIPPED for problem in findings.problems):
         results, suspected = withdraw_unproven(results, history, final_ns)
         if suspected:
-            remarks.append(f"only complete final reads could prove or refute {', '.join(suspected)}")
-    if unproven := list_timed_anomalies(results) if context.is_overloaded else ():
+            findings.remarks.append(f"only complete final reads could prove or refute {', '.join(suspected)}")
+    findings.unproven = list_timed_anomalies(results) if context.is_overloaded else ()
+    if findings.unproven:
         results = [doubt_timed_anomalies(result) for result in results]
-    results = drop_symptoms_across(results)
-    has_anomaly = any(result.verdict is Verdict.INVALID for result in results)
-    # A violation may hide or explain others, so nothing is claimed after one, even if it is accepted.
-    held = {
+    findings.results = drop_symptoms_across(results)
+
+
+def _describe_held(
+    checkers: Sequence[tuple[str, Checker]], results: Sequence[Result], context: CheckContext
+) -> dict[str, str]:
+    return {
         name: claim
-        for name, checker, result in zip(checkers, judges, results, strict=True)
-        if result.verdict is Verdict.VALID and not (has_anomaly or result.thin)
+        for (name, checker), result in zip(checkers, results, strict=True)
+        if result.verdict is Verdict.VALID and not result.thin
         if (claim := checker.describe_held(result, context))
     }
-    if signs:
-        results = sign_results(results, context.workload, history, accepted)
-    masked: set[str] = set()
-    if has_anomaly:
-        # An accepted anomaly must not let a wrong reply pass the gate with it.
-        is_waived = all(result.verdict is not Verdict.INVALID for result in results)
-        if signs and not is_waived:
-            replies = (each for each in failures if each.kind == IMPOSSIBLE_REPLY and each.may_be_symptom)
-            proven = (each.signature for each in replies if not (each.excuse or each.doubt))
-            masked = {each for each in proven if not is_accepted(each, accepted)}
-        # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
-        excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"
-        failures = [
-            msgspec.structs.replace(each, excuse=each.excuse or excuse)
-            if context.bugs or (each.may_be_symptom and not (is_waived and each.kind == IMPOSSIBLE_REPLY))
-            else each
-            for each in failures
-        ]
-    results = add_failures(results, failures, history, accepted)
-    # An accepted failure must not block a gate by cutting the run short.
-    if has_accepted_end(failures, accepted):
-        strict = False
-        found = [problem for problem in found if problem.code not in _CONSEQUENCES]
-        results = [msgspec.structs.replace(r, thin=r.thin or r.reason_code == NO_FINAL_READ) for r in results]
-    strict = strict or not history.outcome_counts
-    if not strict:
-        results = [ignore_low_coverage(result) for result in results]
-    ops = _sum_counts(1, history.outcome_counts)
+
+
+def _excuse_symptoms(
+    findings: _Findings, context: CheckContext, accepted: Sequence[str], *, signs: bool
+) -> None:
+    """Excuse the failures that may follow from an anomaly, and record the wrong replies that this masks."""
+    failures = findings.failures
+    # An accepted anomaly must not let a wrong reply pass the gate with it.
+    is_waived = all(result.verdict is not Verdict.INVALID for result in findings.results)
+    if signs and not is_waived:
+        replies = (each for each in failures if each.kind == IMPOSSIBLE_REPLY and each.may_be_symptom)
+        proven = (each.signature for each in replies if not (each.excuse or each.doubt))
+        findings.masked = tuple(sorted({each for each in proven if not is_accepted(each, accepted)}))
+    # Tests of an injected bug expect the anomalies that define it, and not all that follow from them.
+    excuse = f"this may follow from the anomalies of the {'injected bug' if context.bugs else 'history'}"
+    findings.failures = [
+        msgspec.structs.replace(each, excuse=each.excuse or excuse)
+        if context.bugs or (each.may_be_symptom and not (is_waived and each.kind == IMPOSSIBLE_REPLY))
+        else each
+        for each in failures
+    ]
+
+
+def _excuse_early_end(findings: _Findings) -> None:
+    """Drop the problems that follow from the early end, and count missing final reads as low coverage."""
+    findings.problems = [problem for problem in findings.problems if problem.code not in _CONSEQUENCES]
+    findings.results = [
+        msgspec.structs.replace(r, thin=r.thin or r.reason_code == NO_FINAL_READ) for r in findings.results
+    ]
+
+
+def _assess_coverage(
+    findings: _Findings, history: History, scheduled: int | None, *, is_checked: bool, strict: bool
+) -> None:
+    """Count the faults, and record why the run tested too little, unless a checker does (`is_checked`)."""
     windows = effective_spans(history)
     overlapping = count_overlapping_faults(windows, history)
-    faults = {
+    findings.faults = {
         "scheduled": scheduled or 0,
         "fired": len(
             {
@@ -328,40 +394,51 @@ def compute_verdict(
         "bitten": len({w.fault for w in windows}),
         "overlapping": overlapping,
     }
-    doubts = [*found, *valueless]
-    thin = _explain_few_successes(history)
-    if any(checker.checks_coverage for checker in judges):
-        thin = []
-    elif strict:
-        doubts += [Problem(text, code="too-few-operations") for text in thin]
+    if is_checked:
+        return
+    findings.thin = _explain_few_successes(history)
+    if strict:
+        findings.doubts += [Problem(text, code="too-few-operations") for text in findings.thin]
         if scheduled is not None:
-            doubts += _explain_ineffective_faults(faults, _idle_network_faults(windows, history))
+            findings.doubts += _explain_ineffective_faults(
+                findings.faults, _idle_network_faults(windows, history)
+            )
+
+
+def _merge_findings(
+    findings: _Findings, history: History, context: CheckContext, *, strict: bool
+) -> RunResult:
+    results, failures = findings.results, findings.failures
+    warnings, remarks = list(findings.warnings), list(findings.remarks)
+    doubts = [*findings.problems, *findings.doubts]
+    ops = _sum_counts(1, history.outcome_counts)
     verdict, reason = combine_verdicts(results, [doubt.reason for doubt in doubts])
-    if unproven and verdict is Verdict.INVALID:
-        warnings.append(describe_unproven(unproven))
+    if findings.unproven and verdict is Verdict.INVALID:
+        warnings.append(describe_unproven(findings.unproven))
     if verdict is not Verdict.INVALID and (unanswered := describe_unknown_outcomes(history)):
         warnings.append(unanswered)
     causes = [*(d.code for d in doubts), *(r.reason_code for r in results if r.verdict is Verdict.UNKNOWN)]
     codes = dict.fromkeys(code or "other" for code in causes if verdict is Verdict.UNKNOWN)
     if verdict is Verdict.VALID and not strict:
-        caveats = [*(r.reason for r in results if r.reason is not None), *thin]
+        caveats = [*(r.reason for r in results if r.reason is not None), *findings.thin]
         reason = "; ".join(dict.fromkeys(caveats)) or None
     if verdict is Verdict.INVALID:
-        remarks[:0] = [problem.reason for problem in found if problem.code in ENDED_EARLY]
+        remarks[:0] = [problem.reason for problem in findings.problems if problem.code in ENDED_EARLY]
     remarks += {(e.node, e.signature): f"{e.describe()}; {e.excuse}" for e in failures if e.excuse}.values()
+    held = findings.held if verdict is Verdict.VALID and not findings.thin else {}
     return RunResult(
         verdict=verdict,
         reason=reason,
         reason_codes=tuple(codes),
         results=tuple(results),
         ops={outcome: ops.get(outcome, 0) for outcome in ("ok", "fail", "info")},
-        faults=faults,
-        problems=tuple(found),
+        faults=findings.faults,
+        problems=tuple(findings.problems),
         warnings=tuple(warnings),
         is_overloaded=context.is_overloaded or msgspec.UNSET,
-        unproven=unproven or msgspec.UNSET,
-        masked=tuple(sorted(masked)) or msgspec.UNSET,
-        held=held if held and verdict is Verdict.VALID and not thin else msgspec.UNSET,
+        unproven=findings.unproven or msgspec.UNSET,
+        masked=findings.masked or msgspec.UNSET,
+        held=held or msgspec.UNSET,
         remarks=tuple(remarks),
     )
 

@@ -11,7 +11,7 @@ import hashlib
 import platform
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -32,7 +32,7 @@ from ...api.results import ControlRun, Verdict
 from ...api.scenarios import assign_anomalies_to_scenarios
 from ...api.spec import Spec
 from ...client_log import ClientLog, capture_client_log
-from ...explain.flaws import summarize_control
+from ...explain.flaws import RunControl, summarize_control
 from ...explain.guard import explaining
 from ...faults.ticks import TickedInjector
 from ...files.server_logs import find_server_failures
@@ -115,15 +115,45 @@ def execute_and_check_planned_run(
     run (`is_control`) has no control runs of its own.
     """
     expand_environment_references(plan.spec.config, to_run=True)
-    for fault in plan.schedule.faults:
-        kind = get_fault_kind(fault.kind)
-        kind.prepare(plan.system, kind.resolve_params(fault.params), plan.spec.config)
+    _prepare_faults(plan)
     started = time.monotonic()
     folder = None if root is None else store.create_run_directory(root, plan.spec, plan.schedule)
     if folder is not None and begun is not None:
         begun(folder)
     recording = Recording()
     interrupt = interrupt or Interrupt()
+    with _prepare_environment(plan, folder) as placed:
+        history = _run_plan_on_backend(placed, folder, recording, interrupt, observe, on_tick, ends_early)
+    _collect_failures(plan, history, recording, folder)
+    if folder is not None:
+        _store_recording(recording, folder)
+    # The plan lacks the faults that a search adds.
+    can_repeat = plan.backend.simulated and on_tick is None and not is_control and not interrupt.requested
+    run_control = partial(_run_without_flaws, plan, interrupt, strict=strict) if can_repeat else None
+    result = _check_run(plan, history, recording, run_control, strict=strict)
+    _add_coverage(result, plan, history, recording)
+    with explaining(recording.cleanup):
+        add_stall_evidence(result, history, recording, folder)
+    result.interrupted = interrupt.requested
+    _add_repro_commands(result, plan, asked, history, folder)
+    _add_run_details(result, plan, recording, wall_seconds=time.monotonic() - started)
+    if folder is not None:
+        _store_result(result, plan, recording, folder)
+    pairs = _pairs_by_episode(plan, recording)
+    return Outcome(plan.spec, result, folder, tuple(recording.cleanup), history, pairs)
+
+
+def _prepare_faults(plan: Plan) -> None:
+    for fault in plan.schedule.faults:
+        kind = get_fault_kind(fault.kind)
+        kind.prepare(plan.system, kind.resolve_params(fault.params), plan.spec.config)
+
+
+@contextlib.contextmanager
+def _prepare_environment(plan: Plan, folder: Path | None) -> Iterator[Plan]:
+    """Prepare the system's files, lock the shared servers, and yield the plan with its paths and secrets
+    filled in. A `UserError` means that the run did not start, so its directory is removed.
+    """
     try:
         with (
             expand_run_directory_placeholder(plan, folder) as placed,
@@ -136,34 +166,42 @@ def execute_and_check_planned_run(
                 *plan.workload.list_shared_servers(supplied.config),
             ]
             with lock_servers(shared):
-                history = _run_plan_on_backend(
-                    placed, folder, recording, interrupt, observe, on_tick, ends_early
-                )
+                yield placed
     except UserError:
         if folder is not None:
             store.remove_unstarted_run(folder)
         raise
+
+
+def _collect_failures(plan: Plan, history: History, recording: Recording, folder: Path | None) -> None:
+    """Add the panics that the nodes survived to the recorded failures, and mask the secrets in all."""
     if folder is not None and plan.system.programs is not None and not plan.workload.checks_exits:
         causes = ExitCauses(plan.system, plan.spec.config, plan.topology, history, recording.excess)
         recording.failures += causes.find_survived_panics(folder, recording.events, recording.end_ns)
     recording.failures = [_mask_secrets_in_failure(failure) for failure in recording.failures]
-    if folder is not None and recording.failures:
+
+
+def _store_recording(recording: Recording, folder: Path) -> None:
+    if recording.failures:
         try:
             store.write_failures(folder, recording.failures)
         except UserError as error:
             recording.cleanup.append(str(error))
-    if folder is not None and recording.probing is not None:
+    if recording.probing is not None:
         try:
             store.write_probing(folder, recording.probing)
         except UserError as error:
             recording.cleanup.append(str(error))
+
+
+def _check_run(
+    plan: Plan, history: History, recording: Recording, run_control: RunControl | None, *, strict: bool
+) -> RunResult:
     checkers = (*plan.workload.checkers, *read_names(plan.spec.config, CHECKERS))
     if strict and not recording.problems:
         recording.problems += find_unreached_subjects(plan, recording.events, history)
         recording.problems += find_unseen_expiries(plan, recording.events, history)
-    # The plan lacks the faults that a search adds.
-    can_repeat = plan.backend.simulated and on_tick is None and not is_control and not interrupt.requested
-    result = check_and_explain(
+    return check_and_explain(
         plan.spec,
         plan.system,
         checkers,
@@ -171,8 +209,11 @@ def execute_and_check_planned_run(
         recording,
         len(plan.schedule.faults),
         strict=strict,
-        run_control=partial(_run_without_flaws, plan, interrupt, strict=strict) if can_repeat else None,
+        run_control=run_control,
     )
+
+
+def _add_coverage(result: RunResult, plan: Plan, history: History, recording: Recording) -> None:
     result.tested = summarize_tested(plan, history, recording, result.impact or None)
     result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects, plan.topology.logs))
     result.remarks += tuple(describe_limits(plan, result.tested.absences or (), result.anomalies))
@@ -182,9 +223,11 @@ def execute_and_check_planned_run(
             recording.scenarios, plan.topology, plan.spec.config, effective
         )
         assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
-    with explaining(recording.cleanup):
-        add_stall_evidence(result, history, recording, folder)
-    result.interrupted = interrupt.requested
+
+
+def _add_repro_commands(
+    result: RunResult, plan: Plan, asked: Spec, history: History, folder: Path | None
+) -> None:
     result.repro = repro.format_repro_command(asked, schedule_file=_get_schedule_path(folder))
     if folder is not None and result.anomalies:
         result.confirm = repro.format_confirm_command(plan.spec, plan.system, folder) or msgspec.UNSET
@@ -192,33 +235,31 @@ def execute_and_check_planned_run(
         result.without_faults = repro.format_faultless_command(asked, result.anomalies) or msgspec.UNSET
     driven = repro.format_driver_command(asked, plan, result.anomalies, _get_schedule_path(folder))
     result.with_driver = driven or msgspec.UNSET
+
+
+def _add_run_details(result: RunResult, plan: Plan, recording: Recording, wall_seconds: float) -> None:
     result.sim_seconds = round(recording.end_ns / 1e9, 3)
-    result.wall_seconds = round(time.monotonic() - started, 3)
+    result.wall_seconds = round(wall_seconds, 3)
     result.drawn = dict(plan.drawn)
     result.phases = recording.phases
     result.steps = recording.steps
     result.trace_digest = recording.trace_digest
     result.python = platform.python_version()
-    if folder is not None:
-        if plan.system.programs is not None:
-            result.server_failures = find_server_failures(folder, (node.name for node in plan.topology.nodes))
-        result.remarks += tuple(describe_unmodelled_operations(folder))
-        result.history_digest = hash_file(folder / store.HISTORY)
-        try:
-            store.write_result(folder, result)
-        except UserError as error:
-            # Report the verdict even if it cannot be stored.
-            recording.cleanup.append(str(error))
-        if result.verdict is Verdict.VALID:
-            remove_node_data(folder, keep_logs=bool(plan.spec.config.get(DISK_LOG_KEEP.name)))
-    return Outcome(
-        plan.spec,
-        result,
-        folder,
-        tuple(recording.cleanup),
-        history,
-        _pairs_by_episode(plan, recording),
-    )
+
+
+def _store_result(result: RunResult, plan: Plan, recording: Recording, folder: Path) -> None:
+    """Complete the result from the run's files, write it, and remove the node data of a valid run."""
+    if plan.system.programs is not None:
+        result.server_failures = find_server_failures(folder, (node.name for node in plan.topology.nodes))
+    result.remarks += tuple(describe_unmodelled_operations(folder))
+    result.history_digest = hash_file(folder / store.HISTORY)
+    try:
+        store.write_result(folder, result)
+    except UserError as error:
+        # Report the verdict even if it cannot be stored.
+        recording.cleanup.append(str(error))
+    if result.verdict is Verdict.VALID:
+        remove_node_data(folder, keep_logs=bool(plan.spec.config.get(DISK_LOG_KEEP.name)))
 
 
 def repeat_with_settings(

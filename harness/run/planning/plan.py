@@ -68,6 +68,18 @@ class Plan(msgspec.Struct, frozen=True):
     driver: Driver | None = None
 
 
+class _Options(msgspec.Struct, frozen=True):
+    """The settings and the concurrency of a run, after the profile and the defaults have been applied."""
+
+    given: dict[str, Any]
+    """The settings that the user chose."""
+    drawn: Mapping[str, Value]
+    config: dict[str, Any]
+    expanded: dict[str, Any]
+    """`config` with its references to environment variables expanded."""
+    concurrency: int
+
+
 @functools.cache
 def get_chaos_version() -> str:
     try:
@@ -110,6 +122,33 @@ def resolve_plan(spec: Spec) -> Plan:
     workload: Workload = registry.load("workloads", spec.workload)
     spec = msgspec.structs.replace(spec, nemesis="+".join(parse_nemesis_names(spec.nemesis)))
     backend: Backend = registry.load("backends", spec.backend)
+    _check_backend_supports_system(spec, system, backend)
+    driver = _resolve_driver(spec, system, workload)
+    _validate_checkers_and_bugs(spec, system, workload)
+    spec, options = _resolve_options(spec, system, workload, driver)
+    _check_capabilities(spec, system, workload, driver, options.config)
+    topology = _build_topology(spec, system, workload, driver, options)
+    _validate_config(spec, system, workload, topology, options.config)
+    planner = FaultPlanner(spec, system, workload, backend, topology, options.config)
+    nemesis, schedule, episodes = _schedule_faults(spec, planner, options.config)
+    config = enable_faketime_if_needed(system, schedule.kinds, options.given, options.config)
+    config = enable_disk_images_if_needed(system, schedule, options.given, config, spec.backend)
+    resolved = msgspec.structs.replace(
+        spec,
+        system=one_file.make_system_path_absolute(spec.system),
+        driver=spec.driver and anchor_command(spec.driver, Path()),
+        # Keep `any` unresolved: each borrowed episode resolves it with its own seed.
+        nemesis=spec.nemesis if spec.episodes else nemesis,
+        concurrency=options.concurrency,
+        settings={k: config[k] for k in options.given},
+        config=config | choose_event_loop(spec, config),
+        chaos_version=get_chaos_version(),
+    )
+    validate_accepted_flaws(resolved, system, simulated=backend.simulated)
+    return Plan(resolved, system, workload, backend, topology, schedule, episodes, options.drawn, driver)
+
+
+def _check_backend_supports_system(spec: Spec, system: System, backend: Backend) -> None:
     one_file.check_backend_supports_adapter(spec.system, spec.backend)
     if system.jars is not None and backend.remote_nodes:
         raise UserError(
@@ -118,10 +157,18 @@ def resolve_plan(spec: Spec) -> Plan:
         )
     if system.one_address and backend.isolated_nodes:
         raise UserError(f"system '{spec.system}' can run only on this machine: use --on local")
+
+
+def _resolve_driver(spec: Spec, system: System, workload: Workload) -> Driver | None:
+    """Attach and return the run's driver. Without a driver, the system itself must support the workload."""
     if (driver := find_driver(spec, system)) is None:
         _check_system_supports_workload(spec, system, workload)
     else:
         attach_driver(driver, spec, system)
+    return driver
+
+
+def _validate_checkers_and_bugs(spec: Spec, system: System, workload: Workload) -> None:
     for checker in workload.checkers:
         registry.load("checkers", checker)
     for bug in spec.bugs:
@@ -133,6 +180,12 @@ def resolve_plan(spec: Spec) -> Plan:
                     f"Run `chaos bugs {bug}` to see its settings"
                 )
             raise registry.unknown_name_error_for_system(system, "bug", bug, lambda s: s.bugs)
+
+
+def _resolve_options(
+    spec: Spec, system: System, workload: Workload, driver: Driver | None
+) -> tuple[Spec, _Options]:
+    """Return `spec` with its rate and normalized settings, and the options with every default filled in."""
     declared = list_declared_settings(system, workload)
     # Dependent defaults read the settings before they are parsed.
     spelled = {s.name: s.normalize(spec.settings[s.name]) for s in declared if s.name in spec.settings}
@@ -164,6 +217,14 @@ def resolve_plan(spec: Spec) -> Plan:
     config = dict(resolve_settings(declared, {**chosen, **draws}))
     # The plan keeps the references, so that they are what gets stored.
     expanded = expand_environment_references(config, to_run=False)
+    concurrency = spec.concurrency or defaults.concurrency or workload.default_concurrency
+    return spec, _Options(settings, draws, config, expanded, concurrency)
+
+
+def _check_capabilities(
+    spec: Spec, system: System, workload: Workload, driver: Driver | None, config: dict[str, Any]
+) -> None:
+    """Raise `UserError` if the driver or the system cannot run the workload in this configuration."""
     if driver is not None:
         check_workload(driver, spec, system, workload, config)
     elif workload.alternative not in (offered := system.offers(config)) and (
@@ -173,10 +234,16 @@ def resolve_plan(spec: Spec) -> Plan:
             f"workload '{spec.workload}' needs {', '.join(sorted(absent))}, which system '{spec.system}' "
             "does not offer in this configuration: `chaos list systems` shows its settings and profiles"
         )
-    concurrency = spec.concurrency or defaults.concurrency or workload.default_concurrency
+
+
+def _build_topology(
+    spec: Spec, system: System, workload: Workload, driver: Driver | None, options: _Options
+) -> Topology:
+    """Build the topology, and let the system and the workload validate it."""
+    config, expanded = options.config, options.expanded
     topology = Topology(
         nodes=_nodes_with_spares(system, spec.nodes, expanded),
-        clients=make_client_host_names(concurrency),
+        clients=make_client_host_names(options.concurrency),
         subjects=dict(system.subjects(config)) | workload.subjects(config),
         message_kinds=tuple(sorted(system.message_kinds)),
         steps=tuple(sorted(system.steps)),
@@ -192,7 +259,12 @@ def resolve_plan(spec: Spec) -> Plan:
     system.check_backend(spec.backend, expanded)
     workload.validate(topology, expanded)
     topology = add_expiries(topology, system, workload, config)
-    topology = add_logs(topology, system, config, workload.get_required_capabilities(config))
+    return add_logs(topology, system, config, workload.get_required_capabilities(config))
+
+
+def _validate_config(
+    spec: Spec, system: System, workload: Workload, topology: Topology, config: dict[str, Any]
+) -> None:
     validate_final_reads_setting(spec, system, workload, config)
     validate_load_options(spec, workload, config)
     has_own_command = registry.is_adapter_file_path(spec.system) or topology.applications
@@ -202,36 +274,23 @@ def resolve_plan(spec: Spec) -> Plan:
     for checker in (*workload.checkers, *read_names(config, CHECKERS)):
         registry.load("checkers", checker).validate(config)
 
-    breaking = FaultPlanner(spec, system, workload, backend, topology, config)
-    if spec.schedule is None:
-        nemeses = functools.cache(breaking.choose_nemeses)
-        nemesis = nemeses(spec.seed)
-        schedule, episodes = build_schedule_from_fault_groups(
-            spec.seed, spec.episodes, lambda seed: breaking.generate_schedule(nemeses(seed), seed)
-        )
-        if config[OVERTIME.name] and not config["ops.limit"]:
-            schedule = wait_for_writes_between_episodes(schedule)
-        breaking.validate_schedule(schedule, nemesis)
-    else:
-        nemesis = spec.nemesis
-        schedule = spec.schedule
-        episodes = ()
-        breaking.validate_schedule(schedule)
-    config = enable_faketime_if_needed(system, schedule.kinds, settings, config)
-    config = enable_disk_images_if_needed(system, schedule, settings, config, spec.backend)
-    resolved = msgspec.structs.replace(
-        spec,
-        system=one_file.make_system_path_absolute(spec.system),
-        driver=spec.driver and anchor_command(spec.driver, Path()),
-        # Keep `any` unresolved: each borrowed episode resolves it with its own seed.
-        nemesis=spec.nemesis if spec.episodes else nemesis,
-        concurrency=concurrency,
-        settings={k: config[k] for k in settings},
-        config=config | choose_event_loop(spec, config),
-        chaos_version=get_chaos_version(),
+
+def _schedule_faults(
+    spec: Spec, planner: FaultPlanner, config: dict[str, Any]
+) -> tuple[str, Schedule, tuple[Episode, ...]]:
+    """Return the nemesis, the validated schedule and its episodes. A given schedule has no episodes."""
+    if spec.schedule is not None:
+        planner.validate_schedule(spec.schedule)
+        return spec.nemesis, spec.schedule, ()
+    nemeses = functools.cache(planner.choose_nemeses)
+    nemesis = nemeses(spec.seed)
+    schedule, episodes = build_schedule_from_fault_groups(
+        spec.seed, spec.episodes, lambda seed: planner.generate_schedule(nemeses(seed), seed)
     )
-    validate_accepted_flaws(resolved, system, simulated=backend.simulated)
-    return Plan(resolved, system, workload, backend, topology, schedule, episodes, draws, driver)
+    if config[OVERTIME.name] and not config["ops.limit"]:
+        schedule = wait_for_writes_between_episodes(schedule)
+    planner.validate_schedule(schedule, nemesis)
+    return nemesis, schedule, episodes
 
 
 def get_pace(spec: Spec) -> Pace:
