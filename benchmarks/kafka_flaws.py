@@ -28,7 +28,7 @@ from chaos_harness.harness.run.planning.random_settings import mark_random_setti
 from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
 from chaos_harness.harness.tools.explore.branching.start import run_branching_search
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.systems.broker.releases import RELEASES
 
 WORKLOADS = {"stale-coordinator": "eos", "uncommitted-transaction-state": "txn"}

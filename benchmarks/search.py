@@ -40,7 +40,7 @@ from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 from chaos_harness.harness.tools.explore.branching.start import run_branching_search
 from chaos_harness.harness.tools.explore.enumeration.repertoire import build_pattern_runs
 from chaos_harness.harness.tools.explore.patterns import BUNDLED, read_patterns
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 
 MISSED = """
 kip279-fast-failover-divergence fetch-not-epoch-fenced kip320-first-try stale-fetch-response-applied

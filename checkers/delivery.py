@@ -28,7 +28,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result, TimelineEntry
-from ..harness.histories.lag import find_max_lag
+from ..harness.histories.analysis.lag import find_max_lag
 from .findings import Missing
 from .forgotten_offsets import find_forgotten_groups, find_offset_regressions
 from .log.observations import Observations, Partition, collect_observations

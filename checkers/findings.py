@@ -15,8 +15,8 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
 from ..harness.api.results import Anomaly
 from ..harness.api.symptoms import RULED_OUT, SECONDARY, drop_symptoms
-from ..harness.histories.fault_intervals import Outage
-from ..harness.histories.timeline import (
+from ..harness.histories.analysis.fault_intervals import Outage
+from ..harness.histories.analysis.timeline import (
     RankedEntry,
     build_short_timeline,
     find_active_faults,

@@ -24,7 +24,7 @@ from ..harness.api.grace_periods import SLACK_MS, GracePeriods
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
-from ..harness.histories.fault_intervals import get_last_fault_end_time
+from ..harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from .violations import Violation, deduplicate_operations, result_from_violations
 
 WRITING = frozenset({"send", "transfer", "txn", "put", "enqueue"})

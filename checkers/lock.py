@@ -32,7 +32,7 @@ from ..harness.api.history.ops import Op, Operation, Process
 from ..harness.api.history.successors import SUCCESSOR_OF, get_original_process_id
 from ..harness.api.results import Result
 from ..harness.api.settings import Scope
-from ..harness.histories.fencing import extract_fencing_token
+from ..harness.histories.analysis.fencing import extract_fencing_token
 from ..harness.histories.normalize.conventions import LOCKING, reject_ambiguous_locks
 from ..harness.histories.normalize.rejections import check_lock_rejections
 from .leases import EVENT_BITS, FOR_EVER, Lease, LeaseDuration, LeaseSearch, Moment

@@ -13,7 +13,7 @@ from ..harness.api.checker import CheckContext
 from ..harness.api.formatting import format_seconds
 from ..harness.api.grace_periods import GracePeriods
 from ..harness.api.history.ops import Operation
-from ..harness.histories.fault_intervals import get_last_fault_end_time
+from ..harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from .log.observations import Observations
 from .violations import Violation, deduplicate_operations
 

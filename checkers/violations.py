@@ -27,8 +27,8 @@ from ..harness.api.results import (
     add_violations,
 )
 from ..harness.api.symptoms import RULED_OUT, SECONDARY
-from ..harness.histories.fault_intervals import find_fault_intervals
-from ..harness.histories.timeline import RankedEntry, mark_violation
+from ..harness.histories.analysis.fault_intervals import find_fault_intervals
+from ..harness.histories.analysis.timeline import RankedEntry, mark_violation
 from .findings import AnomalyInstance, Explanation, Missing, group_findings_into_anomalies
 
 

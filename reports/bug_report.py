@@ -18,7 +18,11 @@ from ..harness.api.masking import mask_secrets_in_text
 from ..harness.api.results import Anomaly
 from ..harness.api.settings import format_setting_value
 from ..harness.files.atomic_write import write_atomically
-from ..harness.histories.fault_intervals import describe_fault_end, describe_fault_start, find_fault_intervals
+from ..harness.histories.analysis.fault_intervals import (
+    describe_fault_end,
+    describe_fault_start,
+    find_fault_intervals,
+)
 from ..harness.run.checking.advice import collect_advice
 from ..harness.run.checking.verdict import RunResult
 from ..harness.run.stored.reproduction import Reproduction, read_reproduction

@@ -12,7 +12,7 @@ import msgspec
 from ..harness.api.fault_kind import fault_kinds, get_fault_kind
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
-from ..harness.histories.fault_intervals import find_fault_intervals, label_fault
+from ..harness.histories.analysis.fault_intervals import find_fault_intervals, label_fault
 from .operations import truncate_text
 
 

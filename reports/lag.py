@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from ..harness.api.history.ops import Operation
-from ..harness.histories.lag import trace_lag
+from ..harness.histories.analysis.lag import trace_lag
 from .faults import FaultBand
 
 POINTS = 400

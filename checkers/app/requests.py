@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from ...harness.api.app_input import HTTP_INPUT
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
-from ...harness.histories.fault_intervals import find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import find_fault_intervals
 from ...harness.tools.app.comparison import Input
 from ...harness.tools.app.input_ids import ID_PREFIX
 

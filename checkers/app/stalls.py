@@ -23,7 +23,7 @@ from ...harness.api.history.history import History
 from ...harness.api.masking import mask_secrets_in_text
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import LAST_PROGRESS, Anomaly, Blame, TimelineEntry
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.tools.app.comparison import (
     CRASH_LOOP,
     LOST,

@@ -14,8 +14,8 @@ from ...harness.api.client_activity import ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
-from ...harness.histories.timeline import RankedEntry, fault_entries
+from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ...harness.tools.app.comparison import (
     LOST,
     PHANTOM,

@@ -9,7 +9,7 @@ from typing import Any
 from ...harness.api.formatting import format_value
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import MISSING_OUTPUTS, StepKind
-from ...harness.histories.timeline import COLOUR, TELLING, RankedEntry, fault_entries
+from ...harness.histories.analysis.timeline import COLOUR, TELLING, RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation
 from ..log.observations import Value, to_hashable
 from ..log.operations import is_abandoned

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from ...harness.api.events import DescribedEvent, Transacts
 from ...harness.api.history.ops import Operation
 from ...harness.api.results import TimelineEntry
-from ...harness.histories.timeline import COLOUR, TELLING, RankedEntry
+from ...harness.histories.analysis.timeline import COLOUR, TELLING, RankedEntry
 from ..log.observations import Observations
 
 SETTLED_NS = 2_000_000_000

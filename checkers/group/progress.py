@@ -13,7 +13,7 @@ from typing import Any
 from ...harness.api.formatting import format_seconds
 from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
-from ...harness.histories.fault_intervals import get_last_fault_end_time
+from ...harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from ..violations import Violation, deduplicate_operations
 from .turns import Turn
 

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from ...harness.api.grace_periods import SLACK_MS
 from ...harness.api.history.history import History
 from ...harness.api.wall_time import NS_PER_MS
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from .turns import Turn
 
 

@@ -46,8 +46,8 @@ from ...harness.api.impact import AFTERMATH_NS
 from ...harness.api.registry import is_adapter_file_path
 from ...harness.api.results import Anomaly, Result, Verdict, add_checked_results, add_note, add_violations
 from ...harness.api.settings import Scope
-from ...harness.histories.fault_intervals import find_fault_intervals
-from ...harness.histories.fencing import extract_fencing_token
+from ...harness.histories.analysis.fault_intervals import find_fault_intervals
+from ...harness.histories.analysis.fencing import extract_fencing_token
 from ...harness.histories.normalize.conventions import match_operation_name
 from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
 from ...harness.histories.normalize.type_mismatches import check_matching_types

@@ -9,7 +9,7 @@ from __future__ import annotations
 from ...harness.api.formatting import format_value
 from ...harness.api.history.ops import Op
 from ...harness.api.wall_time import find_absences
-from ...harness.histories.timeline import fault_entries, mark_violation
+from ...harness.histories.analysis.timeline import fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from .observations import Observations
 from .retention import Retention

@@ -7,7 +7,12 @@ from typing import Any
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import StepRole, TimelineEntry
-from ...harness.histories.timeline import RankedEntry, fault_entries, find_removal_by_leader, mark_violation
+from ...harness.histories.analysis.timeline import (
+    RankedEntry,
+    fault_entries,
+    find_removal_by_leader,
+    mark_violation,
+)
 from ..findings import AnomalyInstance, Explanation
 from ..violations import replica_suffix
 from .cause import describe_cause_of_record_loss, describe_unavailable_replicas

@@ -9,7 +9,7 @@ import msgspec
 from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op
 from ...harness.api.results import StepKind, StepRole, TimelineEntry
-from ...harness.histories.timeline import RankedEntry, fault_entries, mark_violation
+from ...harness.histories.analysis.timeline import RankedEntry, fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from ..violations import build_step
 from .hung_transactions import describe_open_transactions

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from ...harness.api.formatting import format_seconds
 from ...harness.api.history.ops import Operation
-from ...harness.histories.fault_intervals import get_last_fault_end_time
+from ...harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from ..violations import Violation, deduplicate_operations
 from .observations import Observations
 from .operations import make_malformed_operation_error

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from ...harness.api.events import DescribedEvent, Follows, Holds, ProcessEnded, Truncates
-from ...harness.histories.fault_intervals import Outage
+from ...harness.histories.analysis.fault_intervals import Outage
 
 SETTLED_NS = 1_000_000_000
 """The time within which an undisturbed follower fetches from a new leader and truncates its log."""

@@ -13,8 +13,14 @@ from ...harness.api.events import DescribedEvent, Follows, Holds, Ignores, Trunc
 from ...harness.api.formatting import format_seconds, format_value
 from ...harness.api.history.ops import Operation
 from ...harness.api.results import StepKind, StepRole, TimelineEntry
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
-from ...harness.histories.timeline import COLOUR, ESSENTIAL, TELLING, RankedEntry, drop_unrelated_faults
+from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.timeline import (
+    COLOUR,
+    ESSENTIAL,
+    TELLING,
+    RankedEntry,
+    drop_unrelated_faults,
+)
 from .observations import Observations, Partition, Value
 from .operations import is_partial_batch
 from .replicas import Loss, ReplicaHistory, build_replica_history

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ...harness.api.formatting import format_seconds
 from ...harness.api.history.ops import Operation
 from ...harness.api.wall_time import NS_PER_MS
-from ...harness.histories.fault_intervals import get_last_fault_end_time
+from ...harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from ..violations import Violation, deduplicate_operations
 from .observations import Observations, Partition
 from .operations import make_malformed_operation_error

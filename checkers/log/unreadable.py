@@ -5,7 +5,7 @@ from __future__ import annotations
 from ...harness.api.data_files import CORRUPTION_KINDS
 from ...harness.api.history.ops import FINAL_AT, Op
 from ...harness.api.results import TimelineEntry
-from ...harness.histories.timeline import RankedEntry, fault_entries
+from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation
 from .observations import Observations
 from .timeline import ExplanationContext

@@ -19,10 +19,10 @@ from ...harness.api.errors import make_unknown_name_error
 from ...harness.api.history.history import History, read_history
 from ...harness.api.results import LEFT_OUT, Anomaly, Result, Verdict
 from ...harness.api.settings import Scope
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.timeline import find_active_faults
 from ...harness.histories.normalize.conventions import reject_unknown_operations
 from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
-from ...harness.histories.timeline import find_active_faults
 from ..log.operations import OPERATIONS
 from . import list_append, rw_register
 from .anomalies.cycles import CycleSearchResult, find_cycles

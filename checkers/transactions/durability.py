@@ -11,8 +11,8 @@ from ...harness.api.anomalies import Cause
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import FINAL_AT
 from ...harness.api.results import Anomaly, Result, Verdict
-from ...harness.histories.fault_intervals import find_fault_intervals
-from ...harness.histories.timeline import find_active_faults
+from ...harness.histories.analysis.fault_intervals import find_fault_intervals
+from ...harness.histories.analysis.timeline import find_active_faults
 from .anomalies.direct_anomalies import MAX_INSTANCES_SHOWN, empty_result
 from .anomalies.lost_appends import LOST_WRITE, find_lost_appends, find_windows
 from .explain import AnomalyExplainer

@@ -23,8 +23,8 @@ from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly, Result, TimelineEntry, Verdict
-from ...harness.histories.fault_intervals import find_fault_intervals
-from ...harness.histories.timeline import find_active_faults
+from ...harness.histories.analysis.fault_intervals import find_fault_intervals
+from ...harness.histories.analysis.timeline import find_active_faults
 from ..log.observations import FinalRead, to_hashable
 from ..log.operations import is_abandoned
 from .anomalies.cycles import Cycle, find_cycles

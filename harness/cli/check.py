@@ -31,10 +31,10 @@ from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
 from ..explain.cycle_graph import write_cycle_graph
 from ..explain.guard import explaining
+from ..histories.analysis.text_diagram import draw_first_violation
 from ..histories.mapping.model import HistoryMapping
 from ..histories.mapping.report import MappingReport
 from ..histories.reading import find_history_file
-from ..histories.text_diagram import draw_first_violation
 from ..run.checking.accepted_flaws import validate_accepted_flaws
 from ..run.checking.check_history import check_history, draft_mapping, find_checkers_for_model
 from ..run.checking.check_options import reject_unused_options

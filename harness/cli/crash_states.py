@@ -25,7 +25,7 @@ from ..tools.crash_states.error_runs import explain_errors
 from ..tools.crash_states.results import StateFinding, StateSearch
 from ..tools.crash_states.search import CrashStateSearch, find_obstacle
 from ..tools.explore.loop import POLL_S
-from ..tools.explore.search import Exploration
+from ..tools.explore.results import Exploration
 from ..tools.explore.variants import is_durable
 from .progress import Progress
 from .search_progress import SearchProgress

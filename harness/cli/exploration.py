@@ -47,7 +47,7 @@ from ..tools.explore.branching.start import find_reason_against_branching, run_b
 from ..tools.explore.causes import MAX_CAUSES
 from ..tools.explore.decision import decide_search
 from ..tools.explore.pairs import Scope
-from ..tools.explore.search import Exploration
+from ..tools.explore.results import Exploration
 from ..tools.explore.triggers import list_confirmed
 from .crash_states import describe_scope, describe_state_finding, print_state_search
 from .output import print_models

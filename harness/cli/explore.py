@@ -29,7 +29,8 @@ from ..tools.explore.branching.start import find_reason_against_branching, run_b
 from ..tools.explore.enumeration.repertoire import build_pattern_runs
 from ..tools.explore.enumeration.search import EnumeratingSearch
 from ..tools.explore.patterns import BUNDLED, read_patterns
-from ..tools.explore.search import Exploration, Search
+from ..tools.explore.results import Exploration
+from ..tools.explore.search import Search
 from ..tools.explore.suite_survey import SuiteSurvey
 from ..tools.explore.survey import Survey
 from ..tools.explore.untried_patterns import explain_untried

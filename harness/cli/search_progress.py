@@ -9,7 +9,7 @@ import click
 from ..api.formatting import format_count, shorten_path
 from ..campaign.engine import Budget
 from ..campaign.runs import Finding
-from ..tools.explore.search import Exploration
+from ..tools.explore.results import Exploration
 from .progress import Progress
 
 

@@ -27,8 +27,8 @@ from ..campaign.shrink.failure_rate import FailureRate
 from ..campaign.shrink.nondeterministic import RepeatedSearch
 from ..campaign.shrink.pytest_export import get_test_file_name, render_test_file
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search, ShrinkResult
-from ..histories.fault_intervals import find_fault_intervals
-from ..histories.timeline import build_fault_steps
+from ..histories.analysis.fault_intervals import find_fault_intervals
+from ..histories.analysis.timeline import build_fault_steps
 from ..run.execution.run_secrets import expand_environment_references
 from ..run.planning.plan import get_chaos_version, pin_former_defaults
 from ..run.stored import store

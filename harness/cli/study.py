@@ -23,18 +23,18 @@ from ..campaign.sweep.study import anomaly_rate_bound, answer_matrix
 from . import options
 from .help_sections import SectionedCommand
 from .series_options import SeriesOptions, with_series_options
-from .sweep import (
+from .sweep import find_sweeps_to_resume, report_early_stop, run_sweep_with_progress
+from .sweep_options import (
     add_sweep_options,
     build_matrix_from_options,
-    check_measures,
-    find_sweeps_to_resume,
     load_matrix_with_options,
+    reject_resume_conflicts,
+)
+from .sweep_output import (
+    check_measures,
     print_sweep_models,
     print_tables,
     print_unshown_hazards,
-    reject_resume_conflicts,
-    report_early_stop,
-    run_sweep_with_progress,
     write_sweep_report,
 )
 

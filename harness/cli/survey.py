@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ..api.errors import UserError
 from ..api.formatting import shorten_path
-from ..tools.explore.search import Exploration
+from ..tools.explore.results import Exploration
 from ..tools.explore.suite_file import write_suite
 from ..tools.explore.suite_survey import SuiteSurvey
 from ..tools.explore.survey import Survey

@@ -11,7 +11,7 @@ from ..faults.implied_kinds import includes_kinds
 from ..run.checking.signatures import list_faults
 from ..run.stored import store
 from ..tools.explore.cells import Cell
-from ..tools.explore.search import Exploration
+from ..tools.explore.results import Exploration
 
 Details = list[tuple[str, str]]
 Described = tuple[Finding, str | None, Details]

@@ -17,7 +17,7 @@ from ..api.events import (
 )
 from ..api.history.ops import Operation
 from ..api.results import StepKind, StepRole, TimelineEntry
-from ..histories.timeline import RankedEntry
+from ..histories.analysis.timeline import RankedEntry
 from .replica_states import build_response_step
 
 MISSING = "counter-under"

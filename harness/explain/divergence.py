@@ -16,7 +16,7 @@ from ..api.events import (
     ValueStored,
 )
 from ..api.results import StepRole, TimelineEntry
-from ..histories.timeline import RankedEntry
+from ..histories.analysis.timeline import RankedEntry
 
 DIVERGENCE_ANOMALIES = frozenset({"divergence", "under-replication"})
 

@@ -10,7 +10,7 @@ import msgspec
 
 from ..api.events import DescribedEvent, GenerationStarted, Holds
 from ..api.results import TimelineEntry
-from ..histories.timeline import ESSENTIAL, TELLING, RankedEntry
+from ..histories.analysis.timeline import ESSENTIAL, TELLING, RankedEntry
 
 GENERATION_RESET_NOTE = "; the group had already reached generation "
 

@@ -17,8 +17,8 @@ from ..api.events import DescribedEvent, Holds, RuleBroken, describe_events, get
 from ..api.history.history import History
 from ..api.results import Anomaly, Result, TimelineEntry
 from ..api.settings import Scope
-from ..histories.fault_intervals import Outage, find_fault_intervals
-from ..histories.timeline import fault_entries
+from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ..histories.analysis.timeline import fault_entries
 
 SETTING = Scope("harness")(
     "explain.all.faults",

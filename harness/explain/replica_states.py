@@ -11,7 +11,7 @@ from ..api.events import DescribedEvent, MissedWriteSent, RequestServed, StateRe
 from ..api.formatting import join_names_as_english_list
 from ..api.history.ops import Operation
 from ..api.results import StepKind, StepRole, TimelineEntry
-from ..histories.timeline import REPEAT_WINDOW_NS, TELLING, RankedEntry
+from ..histories.analysis.timeline import REPEAT_WINDOW_NS, TELLING, RankedEntry
 
 
 def get_replica_value_at_time(

@@ -39,8 +39,8 @@ from ..api.formatting import join_names_as_english_list
 from ..api.history.history import History
 from ..api.history.ops import AS_LEADER, Operation
 from ..api.results import Anomaly, Blame, Result, StepKind, StepRole, TimelineEntry
-from ..histories.fault_intervals import Outage, find_fault_intervals
-from ..histories.timeline import (
+from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ..histories.analysis.timeline import (
     COLOUR,
     ESSENTIAL,
     TELLING,

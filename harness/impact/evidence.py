@@ -12,7 +12,7 @@ from ..api.impact import END_TO_END
 from ..api.probes import PROBE_INTERVAL, Wait
 from ..api.topology import make_client_host_names
 from ..api.workload import Workload
-from ..histories.fault_intervals import find_fault_intervals
+from ..histories.analysis.fault_intervals import find_fault_intervals
 from . import outputs
 from .latency import Samples
 from .outages import Backlog

@@ -13,7 +13,7 @@ from ..api.history.history import History
 from ..api.history.op_kinds import PLAIN_PLANS, READ, WRITE
 from ..api.impact import END_TO_END, NO_READS, FaultSpan, Impact, Outage
 from ..api.probes import Probing, Wait
-from ..histories.fault_intervals import find_fault_intervals, label_fault
+from ..histories.analysis.fault_intervals import find_fault_intervals, label_fault
 from .latency import MIN_SAMPLES, Samples
 from .outages import MIN_OUTAGE, Backlog, Gap, clip, find_gaps, summarize
 from .spans import SECOND, Span, Spans, to_seconds

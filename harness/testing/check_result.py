@@ -10,8 +10,8 @@ import msgspec
 from ...reports.advice import format_entries
 from ..api.history.history import History
 from ..api.results import Result, Verdict
+from ..histories.analysis.text_diagram import draw_first_violation
 from ..histories.mapping.report import MappingReport
-from ..histories.text_diagram import draw_first_violation
 from ..run.checking.advice import collect_advice
 
 MAX_ANOMALIES_SHOWN: Final = 5

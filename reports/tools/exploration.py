@@ -12,7 +12,7 @@ from markupsafe import Markup
 from ...harness.api.formatting import shorten_path
 from ...harness.api.masking import mask_secrets_in_text
 from ...harness.files.atomic_write import write_atomically
-from ...harness.tools.explore.search import Exploration
+from ...harness.tools.explore.results import Exploration
 from ..html import REPORT, _read_report_asset_file, get_jinja_environment
 from .survey import build_table, describe_suite, format_adoption, list_notes
 

@@ -10,7 +10,7 @@ from ...harness.api.errors import UserError
 from ...harness.api.formatting import format_count, shorten_path
 from ...harness.campaign.ci.suite import OWN_FILE, find_suite_file
 from ...harness.tools.explore.cells import Cell
-from ...harness.tools.explore.search import WrittenSuite
+from ...harness.tools.explore.results import WrittenSuite
 from ...harness.tools.explore.triggers import format_flags
 from ..advice import replace_control_characters
 

@@ -19,7 +19,7 @@ from ...harness.api.releases import FlawEvidence
 from ...harness.api.request_delay import ALL_REQUESTS, REQUEST_DELAY
 from ...harness.api.results import Anomaly
 from ...harness.api.wall_time import WallTime
-from ...harness.histories.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ..broker.coordination.coordinator_log import OFFSETS, compute_coordinator_partition
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
 from ..broker.releases import RELEASES

@@ -17,7 +17,7 @@ from chaos_harness.harness.api.anomalies import Cause, get_anomaly_definition
 from chaos_harness.harness.api.history.history import build_history
 from chaos_harness.harness.api.results import LEFT_OUT, TimelineEntry
 from chaos_harness.harness.cli.group import chaos
-from chaos_harness.harness.histories.timeline import (
+from chaos_harness.harness.histories.analysis.timeline import (
     COLOUR,
     RankedEntry,
     build_short_timeline,

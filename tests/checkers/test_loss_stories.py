@@ -9,7 +9,7 @@ from chaos_harness.checkers.log import LogChecker
 from chaos_harness.checkers.log.replicas import build_replica_history
 from chaos_harness.harness.api.events import describe_events
 from chaos_harness.harness.api.results import Anomaly
-from chaos_harness.harness.histories.fault_intervals import find_fault_intervals
+from chaos_harness.harness.histories.analysis.fault_intervals import find_fault_intervals
 from chaos_harness.systems.broker.observation.events import PartitionChanged
 
 

@@ -8,7 +8,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.fault_kind import fault_kinds
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.histories.fault_intervals import Outage, label_fault
+from chaos_harness.harness.histories.analysis.fault_intervals import Outage, label_fault
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.reports.blame import summarize_blame
 from chaos_harness.reports.findings import describe_held

@@ -8,7 +8,7 @@ from typing import Any
 
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
-from ...harness.histories.lag import find_max_lag
+from ...harness.histories.analysis.lag import find_max_lag
 
 
 def measure_lag(history: History) -> Measure:

@@ -28,7 +28,7 @@ from ...harness.api.events import (
 from ...harness.api.history.history import History
 from ...harness.api.history.pairs import make_hashable
 from ...harness.api.impact import Measure
-from ...harness.histories.fault_intervals import find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import find_fault_intervals
 from ..metrics import measure_share
 
 

@@ -14,7 +14,7 @@ import msgspec
 
 from ....harness.api.client_activity import ClientActivity
 from ....harness.api.node import NodeEvent
-from ....harness.histories.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import Outage
 from ....harness.tools.app.matching import OutputRecord
 from ..final_reads import Observations
 from ..matching.total_keys import list_time_period_fields

@@ -9,8 +9,8 @@ from functools import cached_property
 
 from ....harness.api.client_activity import Committed, Read, SentWithoutAcks, Wrote
 from ....harness.api.results import TimelineEntry
-from ....harness.histories.fault_intervals import Outage
-from ....harness.histories.timeline import RankedEntry
+from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.timeline import RankedEntry
 from ....harness.tools.app.comparison import Input
 from .entries import Entry, Paths, Write, Writes
 from .habits import measure_habits

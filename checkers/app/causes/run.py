@@ -9,7 +9,7 @@ from itertools import pairwise
 
 from ....harness.api.client_activity import ClientActivity, Committed, PartitionsAssigned
 from ....harness.api.node import NodeEvent
-from ....harness.histories.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import Outage
 from ..explain.instances import EXITED, STARTED
 
 GRACEFUL = frozenset({"stop", "launch"})

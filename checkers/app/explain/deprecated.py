@@ -15,8 +15,8 @@ from ....harness.api.client_activity import ClientActivity, Committed, Wrote
 from ....harness.api.history.ops import Operation
 from ....harness.api.node import NodeEvent
 from ....harness.api.results import TimelineEntry
-from ....harness.histories.fault_intervals import Outage
-from ....harness.histories.timeline import RankedEntry
+from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.timeline import RankedEntry
 from ....harness.tools.app.comparison import DOUBLED, LOST, TORN, Input, InputAnomaly, Output
 from ....harness.tools.app.endpoints import RECORDER
 from ..causes import external_totals, habits, losses, totals

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ....harness.api.client_activity import GENERATION
 from ....harness.api.node import NodeEvent
-from ....harness.histories.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import Outage
 
 STARTED = "program-started"
 EXITED = "program-ended"

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from chaos_harness.harness.histories.fencing import extract_fencing_token
+from chaos_harness.harness.histories.analysis.fencing import extract_fencing_token
 
 # This model has no lease duration, so it cannot detect two holders within one lease term. The `lock` checker
 # does.

@@ -17,7 +17,7 @@ from ...api.history.ops import FINAL_AT, Operation
 from ...api.results import Anomaly
 from ...api.schedule import BEFORE_CRASH
 from ...api.wire_protocol import Shard
-from ...histories.fault_intervals import Outage, find_fault_intervals
+from ...histories.analysis.fault_intervals import Outage, find_fault_intervals
 
 NEMESIS_BY_EFFECT = {"stopped": "kill", "unreachable": "partition", "stalled": "pause"}
 """Maps each effect of a fault on a node to the nemesis that causes it. Each finds bugs that the others

@@ -10,8 +10,8 @@ from ...api.failures import CHECKERS, IMPOSSIBLE_REPLY, SIGNATURE, STALL, Failur
 from ...api.history.history import History
 from ...api.results import Anomaly, Result, TimelineEntry, Verdict
 from ...api.scenarios import SCENARIOS_KEY
-from ...histories.fault_intervals import find_fault_intervals
-from ...histories.timeline import fault_entries
+from ...histories.analysis.fault_intervals import find_fault_intervals
+from ...histories.analysis.timeline import fault_entries
 from ..recording import CLIENT_ERROR, Problem
 
 MAX_FAULTS_SHOWN = 5

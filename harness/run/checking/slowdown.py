@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from ...api.history.history import History
-from ...histories.fault_intervals import get_last_fault_end_time
+from ...histories.analysis.fault_intervals import get_last_fault_end_time
 from ..health.stalls import GROUPS
 
 MIN_FACTOR = 3

@@ -23,7 +23,7 @@ from ...files.first_error import (
     is_intentional,
 )
 from ...files.server_logs import LogLine, is_panic, read_log_growth, read_server_log
-from ...histories.fault_intervals import Outage, describe_fault_effect, find_fault_intervals
+from ...histories.analysis.fault_intervals import Outage, describe_fault_effect, find_fault_intervals
 
 EXIT_WINDOW_NS = 10 * 10**9
 """How long after a fault such as a full disk a node may still exit because of it, and how long a panic may

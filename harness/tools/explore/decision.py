@@ -11,7 +11,7 @@ from ...api.results import Verdict
 from ...campaign.coverage import Coverage
 from ...campaign.decision import Decision, Requirements, decide
 from ...campaign.runs import RunLine, sketch_run
-from .search import Exploration
+from .results import Exploration
 
 
 def decide_search(

@@ -20,7 +20,7 @@ from ...files.atomic_write import write_atomically
 from ...run.execution.run_secrets import mask_secrets_in_spec
 from .cells import CALM, Cell
 from .omissions import Draft, Entry, Omission, find_omission
-from .search import WrittenSuite
+from .results import WrittenSuite
 from .suite_survey import SuiteSurvey
 
 HEADER = """\

@@ -24,7 +24,7 @@ from .enumeration.capacity import MAX_CLUSTERS, Capacity
 from .journal import open_journal
 from .loop import SearchLoop, Task
 from .omissions import find_control
-from .search import Exploration
+from .results import Exploration
 from .short_runs import Job, list_runs, run_job
 from .triggers import Options, Step, choose_next_trial, describe_trigger, list_options
 from .variants import get_fixed_settings

@@ -14,7 +14,7 @@ from ...run.planning.plan import resolve_plan
 from .enumeration.repertoire import PatternPlanner, find_repertoire
 from .grammar import Repertoire
 from .patterns import Pattern
-from .search import Exploration
+from .results import Exploration
 from .variants import apply_if_safe, get_fixed_settings
 
 OUT_OF_BUDGET = "the search ended before all its faults were injected: raise --budget or --runs"

@@ -8,7 +8,7 @@ import pytest
 
 from chaos_harness.checkers.app.explain.instances import find_owner_of_partition
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.histories.fault_intervals import Outage
+from chaos_harness.harness.histories.analysis.fault_intervals import Outage
 from tests.checkers.app.app_runs import S, run
 
 INPUTS = " ".join(map(str, range(1, 16)))

@@ -14,7 +14,7 @@ from chaos_harness.harness.campaign.process_pool import ProcessPool
 from chaos_harness.harness.campaign.runs import sketch_run
 from chaos_harness.harness.cli import ci, ci_adapters, ci_audits, ci_programs
 from chaos_harness.harness.tools.explore import suite_entry
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 from tests.command_line import invoke
 
 QUICK = '[[tests]]\nname = "quick"\nsystem = "quorum"\nworkload = "register"\n'

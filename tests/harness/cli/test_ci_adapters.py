@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.cli import explore
 from chaos_harness.harness.tools.explore import survey
-from chaos_harness.harness.tools.explore.search import Cell, Exploration
+from chaos_harness.harness.tools.explore.cells import Cell
+from chaos_harness.harness.tools.explore.results import Exploration
 from tests.command_line import invoke
 
 STORE = Path(__file__).parents[2] / "plugins/one_file/unsynced_store.py"

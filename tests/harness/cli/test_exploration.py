@@ -5,7 +5,7 @@ import pytest
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.cli.exploration import report_exploration
 from chaos_harness.harness.tools.explore.journal import SearchJournal
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from chaos_harness.harness.cli.search_progress import format_search_progress
 from chaos_harness.harness.run.execution.execute import execute_and_check_planned_run
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.recording import RunProgress
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 
 
 class Terminal(io.StringIO):

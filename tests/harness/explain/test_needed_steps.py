@@ -5,7 +5,7 @@ import pytest
 
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.histories.fault_intervals import find_fault_intervals
+from chaos_harness.harness.histories.analysis.fault_intervals import find_fault_intervals
 from chaos_harness.harness.run.execution.execute import execute_spec
 
 EARLY = Fault(at_ms=500, kind="kill", selector="b3", duration_ms=2_500)

@@ -16,7 +16,7 @@ from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.cli.group import chaos
-from chaos_harness.harness.histories.fault_intervals import (
+from chaos_harness.harness.histories.analysis.fault_intervals import (
     describe_fault_end,
     describe_fault_start,
     find_fault_intervals,

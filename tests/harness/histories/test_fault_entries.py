@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from chaos_harness.harness.api.history.history import build_history
-from chaos_harness.harness.histories.fault_intervals import Outage, find_fault_intervals
-from chaos_harness.harness.histories.timeline import drop_unrelated_faults, fault_entries
+from chaos_harness.harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from chaos_harness.harness.histories.analysis.timeline import drop_unrelated_faults, fault_entries
 
 S = 10**9
 

@@ -18,7 +18,7 @@ from ....campaign.runs import Finding, RunLine
 from ....explain import needed_steps
 from ..causes import MAX_CAUSES, is_repeat, may_stand_for, shows_again
 from ..reduction import get_reduction_seconds, minimize
-from ..search import Exploration
+from ..results import Exploration
 from .jobs import Branch
 
 MAX_REDUCTION_RUNS = 80

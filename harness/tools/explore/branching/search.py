@@ -21,7 +21,7 @@ from ..journal import JobRecord, open_journal
 from ..loop import SearchLoop, Task
 from ..pairs import PairCoverage
 from ..patterns import Pattern, PatternRuns
-from ..search import Exploration, KeptRun
+from ..results import Exploration, KeptRun
 from ..variants import choose_fault_kinds, choose_probabilities, get_values, list_offered_values
 from ..variations import Names, Variations
 from .archive import Archive

@@ -13,7 +13,7 @@ from ....campaign.process_pool import After, ProcessPool
 from ....campaign.runs import RunLine
 from ....faults.actions import FAULT_KINDS
 from ..patterns import PatternRuns
-from ..search import Exploration
+from ..results import Exploration
 from ..variants import list_requested_kinds
 from ..workers import open_job_executor
 from .search import MIN_TIME_LIMIT_MS, BranchingSearch

@@ -17,7 +17,7 @@ from ....api.fault_kind import fault_kinds
 from ....api.history.history import History
 from ....api.history.ops import READ_ONLY_FUNCTIONS
 from ....files.server_logs import read_log_growth, read_server_log
-from ....histories.fault_intervals import find_fault_intervals
+from ....histories.analysis.fault_intervals import find_fault_intervals
 from ....run.stored import store
 
 MAX_WORDS = 12

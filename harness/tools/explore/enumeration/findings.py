@@ -12,7 +12,7 @@ from ....faults.implied_kinds import includes_kinds
 from ....run.stored.reproduction import Reproduction
 from ..causes import MAX_CAUSES, is_repeat, may_stand_for, shows_again
 from ..journal import BatchRecord
-from ..search import Exploration
+from ..results import Exploration
 from ..steps import PRIMITIVES, Steps, describe_steps, list_fault_kinds
 from .jobs import Sighting
 

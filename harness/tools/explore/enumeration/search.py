@@ -25,7 +25,7 @@ from ..journal import BatchRecord, open_journal
 from ..loop import SearchLoop, Task
 from ..patterns import Pattern
 from ..reduction import get_reduction_seconds
-from ..search import Exploration, KeptRun
+from ..results import Exploration, KeptRun
 from ..steps import describe_steps, list_fault_kinds, list_fault_names
 from ..variants import SIZES, Choice, Variants
 from ..workers import open_job_executor

@@ -15,7 +15,10 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.fault_kind import fault_kinds
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
-from chaos_harness.harness.histories.fault_intervals import describe_fault_start, find_fault_intervals
+from chaos_harness.harness.histories.analysis.fault_intervals import (
+    describe_fault_start,
+    find_fault_intervals,
+)
 from chaos_harness.harness.run.checking.fault_windows import effective_spans
 from chaos_harness.harness.tools.compose.cluster import tap as tap_module
 from chaos_harness.harness.tools.compose.cluster.helper import Helper

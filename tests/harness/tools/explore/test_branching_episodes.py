@@ -23,7 +23,7 @@ from chaos_harness.harness.tools.explore.branching.findings import Findings
 from chaos_harness.harness.tools.explore.branching.jobs import Branch, Checkpoint, Job
 from chaos_harness.harness.tools.explore.branching.simulation import build_run_spec, run_job
 from chaos_harness.harness.tools.explore.enumeration.repertoire import find_repertoire
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 
 KILL = Fault(at_ms=0, kind="kill", selector="leader(orders/0)")
 

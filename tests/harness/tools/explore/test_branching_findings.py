@@ -19,7 +19,7 @@ from chaos_harness.harness.tools.explore.branching.search import BranchingSearch
 from chaos_harness.harness.tools.explore.journal import JobRecord, SearchJournal
 from chaos_harness.harness.tools.explore.patterns import Pattern
 from chaos_harness.harness.tools.explore.reduction import minimize
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 from tests.seeds import examples
 
 SPEC = Spec(workload="txn", nemesis="any")

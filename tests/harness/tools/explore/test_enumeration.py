@@ -32,7 +32,7 @@ from chaos_harness.harness.tools.explore.grammar import (
     has_majority,
     list_next_steps,
 )
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.harness.tools.explore.steps import PRIMITIVES, Step
 from chaos_harness.harness.tools.explore.variants import Variants
 

@@ -19,7 +19,7 @@ from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.tools.explore.enumeration.repertoire import build_pattern_runs
 from chaos_harness.harness.tools.explore.grammar import Repertoire
 from chaos_harness.harness.tools.explore.patterns import BUNDLED, Pattern, read_patterns
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.harness.tools.explore.steps import PRIMITIVES, Step
 from chaos_harness.harness.tools.explore.suite_entry import run_search_of_test
 from chaos_harness.harness.tools.explore.untried_patterns import explain_untried

@@ -24,7 +24,7 @@ from chaos_harness.harness.tools.explore.journal import BatchRecord
 from chaos_harness.harness.tools.explore.pairs import MAX_ATTEMPTS, PairCoverage
 from chaos_harness.harness.tools.explore.patterns import BUNDLED, read_patterns
 from chaos_harness.harness.tools.explore.reduction import get_reduction_seconds
-from chaos_harness.harness.tools.explore.search import Exploration
+from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.harness.tools.explore.steps import Step, list_fault_names
 from chaos_harness.harness.tools.explore.variants import Variants
 

@@ -12,7 +12,8 @@ from chaos_harness.harness.campaign.engine import Budget, Engine
 from chaos_harness.harness.campaign.runs import group_anomalies_by_name
 from chaos_harness.harness.cli.exploration import write_reports
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.harness.tools.explore.search import Cell, Exploration
+from chaos_harness.harness.tools.explore.cells import Cell
+from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.harness.tools.explore.survey import Survey
 from chaos_harness.harness.tools.explore.triggers import choose_step, list_confirmed
 from chaos_harness.reports.tools.survey import build_table, list_notes

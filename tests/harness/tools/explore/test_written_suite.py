@@ -20,7 +20,7 @@ from chaos_harness.harness.tools.crash_states.results import StateSearch
 from chaos_harness.harness.tools.explore.cells import Cell
 from chaos_harness.harness.tools.explore.omissions import Request, Row, draft_suite
 from chaos_harness.harness.tools.explore.pairs import Scope
-from chaos_harness.harness.tools.explore.search import Exploration, WrittenSuite
+from chaos_harness.harness.tools.explore.results import Exploration, WrittenSuite
 from chaos_harness.harness.tools.explore.steps import Step, describe_steps
 from chaos_harness.harness.tools.explore.suite_file import write_suite
 from chaos_harness.harness.tools.explore.suite_survey import SuiteSurvey

@@ -9,14 +9,14 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.results import TimelineEntry
 from chaos_harness.harness.api.schedule import KINDS
-from chaos_harness.harness.histories.fault_intervals import (
+from chaos_harness.harness.histories.analysis.fault_intervals import (
     Outage,
     describe_fault_effect,
     describe_fault_end,
     describe_fault_start,
     find_fault_intervals,
 )
-from chaos_harness.harness.histories.timeline import (
+from chaos_harness.harness.histories.analysis.timeline import (
     ESSENTIAL,
     MOST_MOMENTS,
     TELLING,

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from ..api.history.pairs import Fields
+from ...api.history.pairs import Fields
 
 _NAMES: Final = ("token", "fence", "fencing_token", "fencing-token", "fencingToken")
 

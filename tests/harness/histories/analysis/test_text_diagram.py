@@ -6,7 +6,7 @@ from typing import Any
 
 import chaos_harness
 from chaos_harness.harness.api.history.history import build_history
-from chaos_harness.harness.histories.text_diagram import MAX_FULL_DIAGRAM_OPERATIONS, draw_history
+from chaos_harness.harness.histories.analysis.text_diagram import MAX_FULL_DIAGRAM_OPERATIONS, draw_history
 
 
 def event(process: int, type: str, f: str, value: Any = None) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from ..api.history.ops import Operation
+from ...api.history.ops import Operation
 
 NAMES = {"consume": "the group", "transfer": "the pipelines", "sink": "the sink"}
 

@@ -1,0 +1,131 @@
+"""The options of `chaos sweep` and `chaos study`, and the matrix that they define."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping
+from typing import Any, TypeVar
+
+import click
+import msgspec
+from click.core import ParameterSource
+
+from ..api.errors import UserError
+from ..campaign.executors import LOCAL
+from ..campaign.resolution import build_test_from_user_options
+from ..campaign.sweep import matrix
+from . import options
+from .unused_options import warn_about_ineffective_flags
+
+RESUME_COMPATIBLE_OPTIONS = ("where", "jobs", "budget", "fail_fast", "junit", "as_json", "debug")
+MATRIX_DEFINED_OPTIONS = frozenset({"workload", "schedule", "vary"})
+"""Options that conflict with `--matrix`, because the matrix defines them."""
+DEFAULT_MATRIX = matrix.Matrix(name="sweep", nemeses=("none",), rows=())
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def add_sweep_options(command: F) -> F:
+    """Add the options that `chaos sweep` and `chaos study` share."""
+    for option in reversed(
+        (
+            options.with_test_options(
+                DEFAULT_MATRIX,
+                without=("episodes",),
+                told={
+                    "nemesis": (
+                        "Nemeses to compare, one per column, such as kill,partition+kill. "
+                        "Repeat the option to add columns."
+                    ),
+                    "seeds": "Number of runs per cell.",
+                    "expect": (
+                        "Anomalies to expect for each configuration and nemesis that has no expectation of "
+                        "its own: 'A', 'A/B' (either), 'may C' (optional) or '-' (none)."
+                    ),
+                    "situations": (
+                        "State of the system that each combination of configuration and nemesis must reach "
+                        "if it injects faults (`chaos list situations`)."
+                    ),
+                },
+            ),
+            click.option(
+                "--vary",
+                multiple=True,
+                metavar="KEY=A,B,C",
+                help="Setting values to compare, one of which can be `default`. Each combination is one row.",
+            ),
+            click.option(
+                "--executor",
+                "where",
+                default=LOCAL,
+                show_default=True,
+                help="Where to execute the runs: local or dask://host:port.",
+            ),
+        )
+    ):
+        command = option(command)
+    return command
+
+
+def load_matrix_with_options(name: str, given: Mapping[str, Any]) -> matrix.Matrix:
+    """Load a sweep definition (matrix) that comes with chaos or from a TOML file, and apply the
+    command-line options to it.
+    """
+    _reject_conflicting_options(
+        MATRIX_DEFINED_OPTIONS, "--matrix", "the matrix defines its own rows and workload"
+    )
+    return matrix.apply_options_to_matrix(matrix.load_matrix(name), given)
+
+
+def build_matrix_from_options(given: Mapping[str, Any], vary: tuple[str, ...]) -> matrix.Matrix:
+    """Build a sweep definition (matrix) from the command-line options alone, without a definition file."""
+    columns = matrix.normalize_nemesis_options({"--nemesis": "none", **given})
+    if "--schedule" in given:
+        warn_about_ineffective_flags(
+            "--nemesis", "with --schedule, which lists all the faults: remove one of them"
+        )
+    asked = options.print_chosen_defaults(
+        build_test_from_user_options(columns, msgspec.structs.replace(DEFAULT_MATRIX, nemeses=()))
+    )
+    rows = matrix.combination_rows(_parse_setting_values_to_compare(vary, asked.settings))
+    only = matrix.Row(name=matrix.name_configuration(asked))
+    return msgspec.structs.replace(asked, name=asked.workload, rows=rows if vary else (only,))
+
+
+def reject_resume_conflicts(option: str, *but: str) -> None:
+    every = {parameter.name or "" for parameter in click.get_current_context().command.params}
+    _reject_conflicting_options(
+        every - {*but, "out", *RESUME_COMPATIBLE_OPTIONS},
+        option,
+        "a resumed sweep keeps its original options",
+    )
+    warn_about_ineffective_flags("--out", "when a sweep is resumed: it continues in its own directory")
+
+
+def _reject_conflicting_options(names: Container[str], option: str, why: str) -> None:
+    """Raise `UserError` if the user combined the command-line option `option` with one of the options in
+    `names`, which would then be ignored.
+    """
+    context = click.get_current_context()
+    for parameter in context.command.params:
+        given = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
+        if given and parameter.name in names:
+            raise UserError(f"{parameter.opts[0]} cannot be combined with {option}: {why}")
+
+
+def _parse_setting_values_to_compare(
+    vary: tuple[str, ...], settings: Mapping[str, Any]
+) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for text in vary:
+        key, equals, values = text.partition("=")
+        if not equals or not all(v.strip() for v in values.split(",")):
+            raise UserError(f"--vary {text}: expected KEY=A,B,C, as in --vary acks=0,1,all")
+        if key.strip() in found:
+            raise UserError(
+                f"--vary {key.strip()} is given twice: list all its values in one option, "
+                "as in --vary acks=0,1,all"
+            )
+        found[key.strip()] = [value.strip() for value in values.split(",")]
+    if both := found.keys() & settings.keys():
+        raise UserError(f"{min(both)} is given with --vary and with --set: remove one of them")
+    return found

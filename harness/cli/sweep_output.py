@@ -1,0 +1,115 @@
+"""Prints the results of a sweep or a study, and writes its page."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+import msgspec
+
+from ..api.errors import UserError
+from ..api.formatting import shorten_path
+from ..campaign.sweep import folder as sweeps
+from ..campaign.sweep import matrix
+from ..campaign.sweep.answer import COMMON_MEASURES, reject_misspelled
+from ..campaign.sweep.cells import Cell, group_unshown
+from ..campaign.sweep.experiment import describe_experiment, list_unused_options
+from ..campaign.sweep.figures import LOST, get_column
+from ..campaign.sweep.study import answer_matrix
+from ..campaign.sweep.table import Table
+from ..campaign.sweep.trade_off import quote_rows
+from .output import describe_models, print_models
+from .unused_options import print_warning
+
+
+def print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None:
+    if as_json:
+        click.echo(msgspec.json.encode({"dir": str(folder), "cells": cells}).decode())
+        return
+    asked = sweeps.read_stored_sweep_definition(folder)
+    print_tables(asked, cells)
+    for cell in cells:
+        if cell.lost is not None and cell.lost.value and LOST not in cell.figures:
+            click.echo(
+                f"{cell.row} under {cell.nemesis} lost {100 * cell.lost.value:.2g} % "
+                "of the acknowledged writes"
+            )
+        for sentence in cell.disagreements:
+            click.echo(f"{cell.row} under {cell.nemesis}: {sentence}")
+        if cell.missed:
+            click.echo(f"{cell.row} under {cell.nemesis} is inconclusive: {cell.missed}")
+    print_sweep_models(asked)
+    click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
+    click.echo(answer_matrix(asked, cells)[-1])
+    print_unshown_hazards(cells)
+    for cell in [cell for cell in cells if cell.unrecovered][:1]:
+        click.echo(f"unknown: {cell.row} under {cell.nemesis}: {cell.unrecovered}")
+
+
+def print_tables(asked: matrix.Matrix, cells: list[Cell]) -> None:
+    """Print the table of the anomalies and that of the figures, which comes first if `measures` chose it."""
+    from ...reports.matrix import render_markdown_table
+    from ...reports.trade_offs import format_trade_offs, list_entries
+
+    found = render_markdown_table(msgspec.to_builtins(asked), msgspec.to_builtins(cells))
+    found += "\nEach cell gives the runs with an anomaly, out of all its runs."
+    costs = "\n".join(format_trade_offs(list_entries(cells), measures=asked.measures or ())).strip()
+    for table in filter(None, (costs, found) if asked.measures else (found, costs)):
+        click.echo(f"{table}\n")
+
+
+def check_measures(asked: matrix.Matrix, cells: list[Cell]) -> None:
+    """Reject a misspelled measure of the workload, whose names only its runs reveal."""
+    known = dict.fromkeys(name for cell in cells for name in cell.figures)
+    unmeasured = [each.name for cell in cells if cell.worst for each in cell.worst.impact.measures]
+    reject_misspelled(asked.measures or (), [*known, *unmeasured, *COMMON_MEASURES])
+    for name in asked.measures or ():
+        if known and get_column(name) not in known:
+            print_warning(f"measures: no run measured '{name}': choose from {', '.join(known)}")
+
+
+def print_unshown_hazards(cells: list[Cell]) -> None:
+    from ...reports.hazards import format_hazards
+
+    for rows, hazards in sorted(group_unshown(cells).items(), key=lambda group: bool(group[0])):
+        if rows:
+            click.echo(f"With {quote_rows(rows)}:")
+        for line in format_hazards(hazards, "  "):
+            click.echo(line)
+
+
+def print_sweep_models(asked: matrix.Matrix) -> None:
+    print_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
+
+
+def write_sweep_report(folder: Path, cells: list[Cell]) -> Path:
+    """Write the sweep's table as an HTML page and return its path. Raises `UserError` if it cannot be
+    written.
+    """
+    from ...reports.html import write_report
+    from ...reports.matrix import write_matrix_files
+
+    for run in dict.fromkeys(e.dir for cell in cells for e in cell.examples if e.dir is not None):
+        try:
+            if Path(run).exists() and not (Path(run) / "report.html").exists():
+                write_report(Path(run))
+        except Exception as error:
+            click.echo(
+                f"chaos: the report of {run} could not be written: {type(error).__name__}: {error}", err=True
+            )
+    try:
+        asked = sweeps.read_stored_sweep_definition(folder)
+        models = describe_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
+        path: Path = write_matrix_files(
+            folder,
+            answer_matrix(asked, cells, list_unused_options(asked) if asked.question else ()),
+            describe_experiment(asked),
+            models,
+            Table(folder).describe_releases(),
+        )
+        return path
+    except OSError as error:
+        raise UserError(
+            f"cannot write the report of {folder}: {error.strerror}; finished runs are kept: "
+            f"{sweeps.format_sweep_resume_instructions(folder)}"
+        ) from None

@@ -1,0 +1,1 @@
+"""Views of a loaded history that checkers, explanations and reports share."""
