@@ -1,7 +1,9 @@
-"""Measures the load that chaos puts on real servers, with 30 clients and the `register` workload.
+"""Measures the load that chaos puts on real servers, with 30 clients.
 
-    python benchmarks/load.py                            Redis against redis-benchmark, and etcd
-    python benchmarks/load.py --baseline OLD/bin/chaos   also compare etcd with another installation of chaos
+PostgreSQL runs the workload `append`, and the others `register`.
+
+    python benchmarks/load.py                            Redis against redis-benchmark, and the others
+    python benchmarks/load.py --baseline OLD/bin/chaos   Redis, etcd and PostgreSQL against another release
     python benchmarks/load.py --cpu OLD/bin/chaos ...    compare the CPU time of an operation
 
 redis-benchmark sends GET and SET to one server without replicas or persistence. chaos runs its default
@@ -9,8 +11,8 @@ cluster of three servers and three Sentinels, records every operation and checks
 take turns, and each ratio is the median of the ratios of the rounds, so that other work on the machine
 affects both sides alike. Only answered operations of `valid` runs count.
 
-`--cpu` tests Redis with `register` and PostgreSQL with `append`. It measures the process of chaos during the
-middle of the main phase, so it depends less on other work than a rate does.
+`--cpu` measures the process of chaos during the middle of the main phase, so it depends less on other work
+than a rate does.
 """
 
 from __future__ import annotations
@@ -31,18 +33,17 @@ from pathlib import Path
 
 CLIENTS = 30
 CHAOS = (sys.executable, "-m", "chaos_harness")
-BASELINE_RATE = "100000"
-"""A rate that no cluster reaches, for releases without `--rate max`."""
 REQUESTS_PER_SECOND_OF_ROUND = 25_000
-CPU_WORKLOADS = {"redis": "register", "postgres": "append"}
+WORKLOADS = {"redis": "register", "etcd": "register", "postgres": "append"}
 
 
 def measure_chaos(command: Sequence[str], system: str, seconds: int, *options: str) -> float:
     """Run one test and return the answered operations per second of its main phase."""
     with tempfile.TemporaryDirectory(prefix="chaos-load-") as root:
+        Path(root).chmod(0o755)  # PostgreSQL runs as another user.
         test = (
-            f"test --system {system} --on local --workload register --clients {CLIENTS} "
-            f"--time-limit {seconds}"
+            f"test --system {system} --on local --workload {WORKLOADS[system]} --clients {CLIENTS} "
+            f"--rate max --time-limit {seconds}"
         )
         ran = subprocess.run(
             [*command, *test.split(), *options, "--out", root], capture_output=True, text=True
@@ -64,7 +65,7 @@ def measure_cpu(command: Sequence[str], system: str, seconds: int) -> float:
     """Run one test and return its operations for each second of CPU time of the harness."""
     with tempfile.TemporaryDirectory(prefix="chaos-load-") as root:
         Path(root).chmod(0o755)  # PostgreSQL runs as another user.
-        test = f"test --system {system} --on local --workload {CPU_WORKLOADS[system]} --clients {CLIENTS}"
+        test = f"test --system {system} --on local --workload {WORKLOADS[system]} --clients {CLIENTS}"
         words = [*test.split(), "--rate", "max", "--time-limit", str(seconds), "--out", root]
         samples = []
         with subprocess.Popen([*command, *words], stdout=subprocess.DEVNULL) as run:
@@ -111,9 +112,7 @@ def wait_until_listening(port: int) -> None:
     raise SystemExit("redis-server did not start")
 
 
-def compare(
-    measurements: Mapping[str, Callable[[], float]], rounds: int, goal: str, unit: str = "second"
-) -> None:
+def compare(measurements: Mapping[str, Callable[[], float]], rounds: int, unit: str = "second") -> None:
     """Print the rate of each measurement, and its ratio to the first."""
     rates: dict[str, list[float]] = {name: [] for name in measurements}
     for _ in range(rounds):
@@ -124,9 +123,7 @@ def compare(
         line = f"{name:<34}{statistics.median(own):>9,.0f} per {unit}"
         if own is not reference:
             ratios = [rate / other for rate, other in zip(own, reference, strict=True)]
-            line += (
-                f"   ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}; {goal})"
-            )
+            line += f"   ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
         print(line, flush=True)
 
 
@@ -134,7 +131,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--only", choices=("redis", "etcd", "postgres"))
+    parser.add_argument("--only", choices=WORKLOADS)
     parser.add_argument("--cpu", nargs="+", metavar="CHAOS", help="the executables of earlier releases")
     parser.add_argument("--baseline", metavar="CHAOS", help="the `chaos` executable of an earlier release")
     parser.add_argument("--seconds", type=int, default=5, help="the length of each run")
@@ -143,33 +140,29 @@ def main() -> None:
         "--processes", type=int, default=0, help="also measure with this many client processes"
     )
     given = parser.parse_args()
-    if given.only == ("etcd" if given.cpu else "postgres"):
-        parser.error("--cpu measures redis and postgres, and the other measurements redis and etcd")
     if given.cpu:
         commands = {**{each: [each] for each in given.cpu}, "this version": CHAOS}
-        for system in [given.only] if given.only else CPU_WORKLOADS:
+        for system in [given.only] if given.only else WORKLOADS:
             print(system)
             runs = {
                 name: partial(measure_cpu, each, system, given.seconds) for name, each in commands.items()
             }
-            compare(runs, given.rounds, "target 1", "CPU second")
+            compare(runs, given.rounds, "CPU second")
         return
-    for system in [given.only] if given.only else ["redis", "etcd"]:
+    for system in [given.only] if given.only else WORKLOADS:
         measurements: dict[str, Callable[[], float]] = {}
-        if system == "redis":
-            goal = "required 0.25, target 0.5"
+        if given.baseline:
+            measurements[f"{system}, baseline"] = partial(
+                measure_chaos, [given.baseline], system, given.seconds
+            )
+        elif system == "redis":
             measurements["redis-benchmark"] = partial(measure_redis_benchmark, given.seconds)
-        else:
-            goal = "required 5, target 10" if given.baseline else "no baseline"
-            if given.baseline:
-                old = partial(measure_chaos, [given.baseline], system, given.seconds, "--rate", BASELINE_RATE)
-                measurements["etcd, baseline"] = old
-        unthrottled = partial(measure_chaos, CHAOS, system, given.seconds, "--rate", "max")
+        unthrottled = partial(measure_chaos, CHAOS, system, given.seconds)
         measurements[f"{system}, --rate max"] = unthrottled
         if given.processes:
             setting = f"client.processes={given.processes}"
             measurements[f"{system}, {setting}"] = partial(unthrottled, "--set", setting)
-        compare(measurements, given.rounds, goal)
+        compare(measurements, given.rounds)
 
 
 if __name__ == "__main__":

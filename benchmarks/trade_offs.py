@@ -123,6 +123,8 @@ def measure(study: str, row: str, client: str, out: Path) -> bool:
     spec = build_spec(study, row, client)
     outcome = execute_spec(spec, root=out, observe=sample_load)
     result, impact = outcome.result, outcome.result.impact
+    if result.interrupted:
+        raise KeyboardInterrupt
     load = round(statistics.mean(loads.values()), 1)
     if spec.driver and spec.workload == "produce" and impact and impact.faults and outcome.folder:
         impact = measure_sends(outcome.folder, impact)
