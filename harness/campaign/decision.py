@@ -178,18 +178,19 @@ def _find_gaps(runs: Sequence[RunLine], required: Requirements) -> Iterator[Obje
     """Yield an objection for each kind of run that could hide an anomaly."""
     if any(run.interrupted for run in runs):
         yield Objection("inconclusive", Verdict.UNKNOWN, "a run was interrupted")
-    unknown = [run for run in runs if run.verdict is Verdict.UNKNOWN]
+    unknown = [run for run in runs if run.verdict is Verdict.UNKNOWN or run.incomplete]
     allowed = required.allow_unknown
     is_too_many = len(unknown) > allowed
     if unknown and (is_too_many or (len(unknown) == len(runs) and allowed < required.seeds)):
         note = f" ({allowed} allowed)" if allowed and is_too_many and len(unknown) < len(runs) else ""
-        reason = f"{len(unknown)} of {len(runs)} runs were inconclusive{note}: {unknown[0].reason}"
+        cause = unknown[0].incomplete or unknown[0].reason
+        reason = f"{len(unknown)} of {len(runs)} runs were inconclusive{note}: {cause}"
         yield Objection("inconclusive", Verdict.UNKNOWN, reason)
     if not required.allow_unrecovered and (run := next((run for run in runs if run.unrecovered), None)):
         reason = describe_unrecovered_run(f"with seed {run.seed}", run.reason)
         yield Objection("unrecovered", Verdict.UNKNOWN, reason)
     if not required.allow_unchecked and (run := next((run for run in unknown if not run.thin), None)):
-        reason = f"the run with seed {run.seed} was inconclusive: {run.reason}"
+        reason = f"the run with seed {run.seed} was inconclusive: {run.incomplete or run.reason}"
         yield Objection("inconclusive", Verdict.UNKNOWN, reason)
 
 

@@ -103,6 +103,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """True if a node exited or the cluster did not recover, which may hide a loss."""
     thin: bool | msgspec.UnsetType = msgspec.UNSET
     """True if the run is `unknown` only because too little happened in it."""
+    incomplete: str | msgspec.UnsetType = msgspec.UNSET
+    """The reason why the check of an `invalid` run may have missed a loss."""
     waived: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The names or signatures of the anomalies that `--accept flaw:NAME` has waived."""
     advice: tuple[AdviceEntry, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -138,6 +140,7 @@ def describe_unrecovered_run(name: object, reason: str | None) -> str:
 def summarize_run(outcome: Outcome) -> RunLine:
     result = outcome.result
     waived = (each for checked in result.results for each in checked.anomalies if each.allowed and each.flaw)
+    incomplete = result.unchecked_because if result.anomalies and _may_hide_loss(result) else None
     return RunLine(
         seed=outcome.spec.seed,
         verdict=result.verdict,
@@ -158,7 +161,8 @@ def summarize_run(outcome: Outcome) -> RunLine:
         episodes=outcome.spec.episodes,
         drawn=result.drawn,
         reached=dict(outcome.reached),
-        unrecovered=_may_hide_loss(result),
+        unrecovered=result.is_unrecovered and _may_hide_loss(result),
+        incomplete=incomplete or msgspec.UNSET,
         thin=result.is_thin or msgspec.UNSET,
         waived=tuple(dict.fromkeys(map(identify_anomaly, waived))) or msgspec.UNSET,
         advice=tuple(list_advice(result.results)) or msgspec.UNSET,
@@ -171,11 +175,11 @@ def summarize_run(outcome: Outcome) -> RunLine:
 
 
 def _may_hide_loss(result: RunResult) -> bool:
-    """Return True if the system did not recover, and the run has neither a loss nor a hang to explain that.
+    """Return True if the run has neither a loss nor a hang to explain a failed recovery or a missing read.
 
     An expected duplicate, for example, must not let such a run pass.
     """
-    if result.verdict is Verdict.VALID or not result.is_unrecovered:
+    if result.verdict is Verdict.VALID:
         return False
     severities = {get_anomaly_definition(each.name).severity for each in result.anomalies}
     return severities.isdisjoint({Severity.LOST, Severity.STUCK})

@@ -223,6 +223,7 @@ def _sketch_run(run: Mapping[str, Any]) -> RunLine:
         ),
         situations=dict(run["situations"]),
         unrecovered=bool(run.get("unrecovered")),
+        incomplete=run.get("incomplete", msgspec.UNSET),
         unproven=tuple(run.get("unproven") or ()),
         unconfirmed=tuple(run.get("unconfirmed", ())),
         not_shown=msgspec.convert(run.get("not_shown", ()), tuple[UnshownHazard, ...]),

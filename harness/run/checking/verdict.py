@@ -203,6 +203,17 @@ class RunResult(msgspec.Struct, kw_only=True):
         )
 
     @property
+    def unchecked_because(self) -> str | None:
+        """The reason why the data was not read back or a checker failed, which an `invalid` verdict omits."""
+        reasons: list[str | None] = [
+            each.reason for each in self.problems if each.code in ("final-timeout", "checker-error")
+        ]
+        if not self.unread_because:
+            results = (each.otherwise or each for each in self.results)
+            reasons += [each.reason for each in results if each.reason_code == NO_FINAL_READ]
+        return next(iter(reasons), None)
+
+    @property
     def is_unrecovered(self) -> bool:
         """True if a node exited or the cluster did not recover, and the cause was not established.
 

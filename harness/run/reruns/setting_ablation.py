@@ -142,7 +142,8 @@ class _ControlRuns:
             result = self._run_with_safe_settings(safe)
             if result is None and _make_key(safe) in self._found:
                 return None  # The test rules the safe value out, so no machine or budget could confirm it.
-            if result is None or (found := _index_anomalies(result)) is None:
+            found: AnomaliesByName = {a.name: a for a in reversed(result.anomalies)} if result else {}
+            if result is None or (suspect.name not in found and not _is_complete(result)):
                 self.unconfirmed.append(suspect.name)
                 return None
             if suspect.name not in found:
@@ -163,8 +164,6 @@ def _make_key(settings: Mapping[str, Any]) -> str:
     return repr(sorted(settings.items()))
 
 
-def _index_anomalies(result: RunResult) -> AnomaliesByName | None:
-    """Return the first anomaly of each name, or None if the run is no evidence that there are none."""
-    if not result.anomalies and (result.interrupted or result.verdict is Verdict.UNKNOWN):
-        return None
-    return {a.name: a for a in reversed(result.anomalies)}
+def _is_complete(result: RunResult) -> bool:
+    """Return True if the run is evidence against the anomalies that it does not show."""
+    return not (result.interrupted or result.verdict is Verdict.UNKNOWN or result.unchecked_because)

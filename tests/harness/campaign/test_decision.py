@@ -112,7 +112,11 @@ NEVER_TOLERATED = {
     "no recovery": lambda run: hide(run, ["lost-write"], unrecovered=True),
     "interrupted": lambda run: hide(run, ["lost-write"], interrupted=True),
 }
-TOLERATED_ON_REQUEST = {"no verdict": lambda run: hide(run, NAMES), "overloaded": overload}
+TOLERATED_ON_REQUEST = {
+    "no verdict": lambda run: hide(run, NAMES),
+    "overloaded": overload,
+    "no final read": lambda run: hide(run, ["lost-write"], incomplete="timed out"),
+}
 REMOVALS = NEVER_TOLERATED | TOLERATED_ON_REQUEST
 
 
@@ -212,3 +216,27 @@ def test_a_replay_may_be_unknown_only_for_too_little_activity(checked, problem, 
     result = RunResult(verdict=UNKNOWN, results=(checked,), problems=problems, reason_codes=codes)
     run = summarize_run(Outcome(Spec(), result, None))
     assert decide([run], require_no_recurrence(())).verdict is verdict
+
+
+@pytest.mark.parametrize(
+    ("name", "otherwise", "problem", "verdict"),
+    [
+        ("duplicate", UNSET, None, VALID),
+        ("duplicate", UNSET, "final-timeout", UNKNOWN),
+        ("duplicate", UNSET, "checker-error", UNKNOWN),
+        ("duplicate", doubt(thin=True, reason_code="no-final-read"), None, UNKNOWN),
+        ("duplicate", doubt(thin=True), None, VALID),
+        ("lso-stuck", UNSET, "final-timeout", VALID),
+    ],
+)
+def test_an_expected_anomaly_does_not_hide_an_incomplete_check(name, otherwise, problem, verdict):
+    found = (Anomaly(name=name, summary="", ops=()),)
+    checked = Result(checker="log", verdict=INVALID, anomalies=found, otherwise=otherwise)
+    problems = (Problem("why", code=problem),) if problem else ()
+    run = summarize_run(
+        Outcome(Spec(), RunResult(verdict=INVALID, results=(checked,), problems=problems), None)
+    )
+    for required in (Requirements(expect=(name,)), require_no_recurrence([f"may {name}"])):
+        decision = decide([run], required)
+        assert decision.verdict is verdict
+        assert decision.reason.endswith(": why") == (verdict is UNKNOWN)

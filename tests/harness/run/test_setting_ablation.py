@@ -11,7 +11,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import AblationResult, Anomaly, Blame, Result, UnsafeSetting, Verdict
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.verdict import Problem, RunResult
 from chaos_harness.harness.run.execution import execute
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
@@ -150,3 +150,13 @@ def test_one_of_many_runs_is_asked_by_its_directory(tmp_path: Path, monkeypatch:
 def test_rerun_is_not_repeated(weigh: Any) -> None:
     known = msgspec.structs.replace(lost(SIZE), weighed=AblationResult({"bag.size": 3}, silent=True))
     assert weigh(known, {}) == (known, [])
+
+
+@pytest.mark.parametrize("problems", [(), (Problem("timed out", code="final-timeout"),)])
+def test_control_run_with_another_anomaly_needs_its_final_read(problems, monkeypatch) -> None:
+    control = outcome(msgspec.structs.replace(lost(SIZE), name="duplicate")).result
+    control.problems = problems
+    monkeypatch.setattr(setting_ablation, "repeat_with_settings", lambda *_: control)
+    plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
+    result = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result
+    assert (result.anomalies[0].weighed is None) == bool(result.unconfirmed) == bool(problems)
