@@ -17,7 +17,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import OPTIONS, CheckContext, Checker
 from ...harness.api.errors import make_unknown_name_error
 from ...harness.api.history.history import History, read_history
-from ...harness.api.results import LEFT_OUT, Anomaly, Result, Verdict
+from ...harness.api.results import LEFT_OUT, Anomaly, Result, Verdict, add_violations
 from ...harness.api.settings import Scope
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.analysis.timeline import find_active_faults
@@ -342,13 +342,8 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     anomalies = tuple(a for a in found.anomalies if txns.has_real_time or not a.name.endswith("-realtime"))
     names = {a.name for a in anomalies}
     violated = bool(names & bad)
-    reason = None
     settled = found.settled
-    if not violated:
-        reason = (
-            found.left_out[0] if found.left_out else get_inconclusive_reason(txns, found, bad, consistency)
-        )
-    verdict = Verdict.INVALID if violated else Verdict.VALID if reason is None else Verdict.UNKNOWN
+    reason = found.left_out[0] if found.left_out else get_inconclusive_reason(txns, found, bad, consistency)
     given_up = consistency in settled.given_up or bool(bad.intersection(found.cut))
     undecided = found.left_out or (given_up and consistency not in settled.fits)
     standing = (
@@ -358,12 +353,11 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     )
     if found.order and len(found.order) <= MAX_ORDER_STEPS_SHOWN and not violated:
         standing += f"; {consistency} in this order: {', '.join(found.order)}"
-    return Result(
+    result = Result(
         checker="elle",
-        verdict=verdict,
+        verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
         reason=reason,
         thin=reason is not None and not undecided,
-        anomalies=anomalies,
         measures={
             "model": model,
             "consistency_model": consistency,
@@ -381,6 +375,7 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
             **({LEFT_OUT: found.left_out} if found.left_out else {}),
         },
     )
+    return add_violations(result, anomalies)
 
 
 def _find_all_anomalies(txns: Transactions, context: CheckContext, faults: Sequence[Outage]) -> _Analysis:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ...harness.api.anomalies import Cause
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import FINAL_AT
-from ...harness.api.results import Anomaly, Result, Verdict
+from ...harness.api.results import Anomaly, Result, Verdict, add_violations
 from ...harness.histories.analysis.fault_intervals import find_fault_intervals
 from ...harness.histories.analysis.timeline import find_active_faults
 from .anomalies.direct_anomalies import MAX_INSTANCES_SHOWN, empty_result
@@ -64,9 +64,7 @@ def add_lost_appends(result: Result, txns: Transactions, history: History) -> Re
             "instances": [{"summary": loss.sentence} for loss in shown],
         },
     )
-    return replace(
-        result, verdict=Verdict.INVALID, reason=None, thin=False, anomalies=(anomaly, *result.anomalies)
-    )
+    return add_violations(result, (anomaly, *result.anomalies))
 
 
 def _find_rivals(txns: Transactions, write: int, read: int) -> list[int]:

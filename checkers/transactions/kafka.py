@@ -22,7 +22,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.history import History
-from ...harness.api.results import Anomaly, Result, TimelineEntry, Verdict
+from ...harness.api.results import Anomaly, Result, TimelineEntry, Verdict, add_violations
 from ...harness.histories.analysis.fault_intervals import find_fault_intervals
 from ...harness.histories.analysis.timeline import find_active_faults
 from ..log.observations import FinalRead, to_hashable
@@ -59,16 +59,13 @@ def check_kafka_transactions(history: History, context: CheckContext) -> Result:
         atomicity = check_atomicity(history, txns, contents, _mark_read_sends(txns))
         inference.directs.record_anomaly_occurrences("torn-txn", len(atomicity.torn), atomicity.torn)
     anomalies = _build_anomalies(history, context, txns, inference)
-    violated = any(not anomaly.allowed for anomaly in anomalies)
-    reason = None if violated else get_inconclusive_reason(txns, contents.reads)
-    verdict = Verdict.INVALID if violated else Verdict.VALID if reason is None else Verdict.UNKNOWN
+    reason = get_inconclusive_reason(txns, contents.reads)
     names = [a.name for a in anomalies if not a.allowed]
-    return Result(
+    result = Result(
         checker="elle",
-        verdict=verdict,
+        verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
         reason=reason,
         thin=reason is not None,
-        anomalies=anomalies,
         measures={
             "model": "kafka",
             "isolation": isolation,
@@ -79,6 +76,7 @@ def check_kafka_transactions(history: History, context: CheckContext) -> Result:
             "judged_whole_or_torn": atomicity.decided if atomicity else 0,
         },
     )
+    return add_violations(result, anomalies)
 
 
 def _summarize(violations: Sequence[str], atomicity: Atomicity | None, isolation: str) -> str:

@@ -233,9 +233,9 @@ def add_violations(result: Result, anomalies: Sequence[Anomaly]) -> Result:
     """Return a result with its anomalies. A violation makes it invalid, whatever its doubts."""
     if all(anomaly.allowed for anomaly in anomalies):
         return msgspec.structs.replace(result, anomalies=tuple(anomalies))
-    doubt = (
-        msgspec.structs.replace(result, measures={}) if result.verdict is Verdict.UNKNOWN else msgspec.UNSET
-    )
+    doubt = result.otherwise
+    if result.verdict is Verdict.UNKNOWN:
+        doubt = msgspec.structs.replace(result, anomalies=(), measures={})
     return msgspec.structs.replace(
         result,
         verdict=Verdict.INVALID,
