@@ -22,13 +22,17 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any
 
+from msgspec.structs import replace
+
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
+from ..harness.api.failures import MAY_BE_LOSS, WITHOUT_FAULT
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
-from ..harness.api.results import Result
+from ..harness.api.results import Anomaly, Result, add_violations
 from ..harness.histories.normalize.type_mismatches import check_read_types
+from .possible_losses import NOT_SEEN_AGAIN, find_fault_reach
 from .unwritten_reads import find_reads_of_unwritten_values
 from .value_order import Seen, ValueOrder, reported_version
 from .violations import (
@@ -40,6 +44,9 @@ from .violations import (
     select_successful_operations,
     succeeded_before,
 )
+
+_MISSED = {"ryw-violation": 0, "nonmonotonic-read": -2, "writes-follow-reads": 0}
+"""For each kind of outdated read, which of the violation's operations has the value that the read missed."""
 
 
 class SessionsChecker(Checker):
@@ -70,8 +77,11 @@ class SessionsChecker(Checker):
         order = ValueOrder(every, find_nullable_keys(history.operations))
         sessions = _group_operations_by_session(every)
         found = _SessionScan(order, sessions).find_session_violations()
-        if "linearizable" not in context.checkers:  # That checker reports these reads too.
+        losses: list[Anomaly] = []
+        if "linearizable" not in context.checkers:  # That checker reports these reads and losses too.
             found += find_reads_of_unwritten_values(history.operations)
+            if found and context.has_signatures:
+                found, losses = _split_possible_losses(found, order, history, context)
         written = select_successful_operations(every, "write")
         reads = select_successful_operations(every, "read", "final-read")
         doubt = None
@@ -84,7 +94,52 @@ class SessionsChecker(Checker):
         }:
             doubt = f"none of the keys of {len(written)} writes was read"
         measures = {"sessions": len(sessions), "writes": len(written), "reads": len(reads)}
-        return result_from_violations("sessions", history, context, found, doubt=doubt, measures=measures)
+        result = result_from_violations("sessions", history, context, found, doubt=doubt, measures=measures)
+        return add_violations(result, (*losses, *result.anomalies))
+
+
+def _split_possible_losses(
+    violations: list[Violation], order: ValueOrder, history: History, context: CheckContext
+) -> tuple[list[Violation], list[Anomaly]]:
+    """Return the violations that are no losses, and the others as anomalies with their own signatures."""
+    last_reads: dict[Any, dict[Any, Operation]] = {}
+    for read in select_successful_operations(history.operations, "read", "final-read"):
+        last_reads.setdefault(make_hashable(read.invoke.key), {})[make_hashable(read.value)] = read
+    faults = find_fault_reach(history)
+    others, near_fault, calm = [], [], []
+    for violation in violations:
+        write = _find_vanished_write(violation, order, last_reads)
+        if write is None:
+            others.append(violation)
+        elif faults.overlaps(write.start, violation.operations[-1].end or history.end_ns):
+            near_fault.append(violation)
+        else:
+            calm.append(violation)
+    return others, [
+        replace(each, summary=each.summary + NOT_SEEN_AGAIN, data={**each.data, **dict.fromkeys(marks, True)})
+        for group, marks in ((near_fault, [MAY_BE_LOSS]), (calm, [MAY_BE_LOSS, WITHOUT_FAULT]))
+        for each in result_from_violations("", history, context, group, doubt=None, measures={}).anomalies
+    ]
+
+
+def _find_vanished_write(
+    violation: Violation, order: ValueOrder, last_reads: Mapping[Any, Mapping[Any, Operation]]
+) -> Operation | None:
+    """Return the write that a read missed, unless a later read returned its value, or a value that may have
+    replaced it before the miss. `last_reads` has the last read of each value, by key.
+    """
+    if violation.name not in _MISSED:
+        return None
+    witness, outdated = violation.operations[_MISSED[violation.name]], violation.operations[-1]
+    key, missed = make_hashable(outdated.invoke.key), make_hashable(witness.value)
+    for value, read in last_reads[key].items():
+        if value == violation.value or not succeeded_before(outdated, read):
+            continue
+        write = order.find_only_write_of_value(key, value)
+        is_older = order.was_value_written_before_other(key, (read, value), (witness, missed))
+        if value == missed or (write is not None and succeeded_before(write, outdated) and not is_older):
+            return None
+    return order.find_only_write_of_value(key, missed)
 
 
 def get_session_id_of_operation(operation: Operation) -> Any:

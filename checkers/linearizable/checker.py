@@ -42,7 +42,6 @@ from ...harness.api.history.history import History
 from ...harness.api.history.integers import sort_and_deduplicate
 from ...harness.api.history.pairs import is_pair, make_hashable
 from ...harness.api.history.successors import SUCCESSOR_OF, get_original_process_id
-from ...harness.api.impact import AFTERMATH_NS
 from ...harness.api.registry import is_adapter_file_path
 from ...harness.api.results import Anomaly, Result, Verdict, add_checked_results, add_note, add_violations
 from ...harness.api.settings import Scope
@@ -55,6 +54,7 @@ from ...harness.histories.normalize.values import has_keys
 from ...harness.impact.spans import Spans
 from ..counter_results import ResultInterpretation, UpdateResultKind
 from ..lock_values import AUTO, LOCK_VALUE, NAME, check_keyless_history, get_lock_value_setting
+from ..possible_losses import NOT_SEEN_AGAIN, find_fault_reach
 from ..tables.reader import read_columnar_history
 from . import native_kernel
 from .all_violations import iter_violations
@@ -281,7 +281,7 @@ class LinearizableChecker(Checker):
             kind = make_totals_model(kind, meant.told, tolerance)
             calls, foreign = extract_supported(columns, kind)
         _reject_unknown_operations(calls, columns, kind)
-        faults = _list_faults(history) if context.has_signatures else None
+        faults = find_fault_reach(history) if context.has_signatures else None
         decided = _check_keys(calls, columns, _apply_initial_state(kind, context), context, faults)
         if meant is not None:
             meant.raise_if_update_results_are_ambiguous(
@@ -429,12 +429,6 @@ def _apply_initial_state(kind: Model, context: CheckContext) -> Model:
     return kind if initial is None else copy_model_with_initial_state(kind, initial)
 
 
-def _list_faults(history: History) -> Spans:
-    """Return the times in which a fault may have lost a write."""
-    faults = find_fault_intervals(history)
-    return Spans((each.earliest_start, (each.end or history.end_ns) + AFTERMATH_NS) for each in faults)
-
-
 def _check_keys(
     calls: Calls, columns: Columns, kind: Model, context: CheckContext, faults: Spans | None = None
 ) -> KeyResults:
@@ -580,7 +574,7 @@ def _build_anomalies(
         if decided.skipped:
             more += f" (the check stopped here, after {keys} of {keys + decided.skipped} keys)"
         title = "" if label in (name, NO_ORDER) else f"{label}{f' or {LOST}' * may_be_loss}: "
-        doubt = "; the newer value was not seen again, so it may have been lost" * may_be_loss
+        doubt = NOT_SEEN_AGAIN * may_be_loss
         marks = {MAY_BE_LOSS: may_be_loss, WITHOUT_FAULT: is_without_fault}
         anomalies.append(
             Anomaly(

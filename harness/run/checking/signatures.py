@@ -73,6 +73,8 @@ def covers(pattern: str, signature: str) -> bool:
     names = [found]
     if match := STALE_READ.fullmatch(found):
         names.append(f"nonlinearizable:{match[1] or match[2]}.stale-read")
+    elif match := STALE_READ.fullmatch(found.removesuffix(".lost-write")):
+        names.append(f"nonlinearizable:{match[1] or match[2]}.lost-write")
     return any(fnmatchcase(each, wanted) for each in names) and includes_kinds(faults | damage, needed)
 
 

@@ -148,3 +148,27 @@ def test_each_violation_is_one_and_nothing_else_is_illegal(seed):
     rest = [call for call in every if call.row not in cited or call.f != "read"]
     rest = [c._replace(f="write", asked=c.asked[1]) if c.row in cited and c.f == "cas" else c for c in rest]
     assert not impossible(rest, REGISTER)
+
+
+@pytest.mark.parametrize("accepted", [[STALE], ["ryw-violation:register", "nonmonotonic-read:register"]])
+@pytest.mark.parametrize(
+    ("steps", "losses"),
+    [
+        ("w1 kill r r1", ()),
+        ("w1 kill r r", ["kill"]),
+        ("w1 r1 w2 kill r r2", ()),
+        ("w1 r1 kill r w2 r2", ["kill"]),
+        ("w1 w2 r r1", ["none"]),
+        ("w1 w2 r1 r2 kill r", ["kill"]),
+        ("w1 w2 r1 w3 kill r", ["none", "kill"]),
+        ("kill +10 w1 r", ["kill"]),
+        ("kill +16 w1 r", ["none"]),
+        ("w1 r / w1 r1", ["none"]),
+    ],
+)
+def test_sessions_alone_tell_stale_reads_from_possible_losses(steps, losses, accepted):
+    steps = f"w1 {'r1 ' * 10} / {steps}"
+    rejected = check(steps, *accepted, checker="sessions").anomalies
+    assert {each.data["accept_as"].partition(".lost-write@")[2] for each in rejected} == set(losses)
+    for more in ([each.data["accept_as"] for each in rejected], [f"{LOST}@{each}" for each in losses]):
+        assert check(steps, *accepted, *more, checker="sessions").verdict == "valid"
