@@ -21,6 +21,8 @@ from .traffic import Request
 
 SETTLING = SECOND
 """What happens this soon after a fault still belongs to it."""
+MAX_START_UP = 10 * SECOND
+"""The first input may wait this long for the consumers. Kafka delays a first rebalance in steps of 3 s."""
 OWN_FAULT = "the workload crashed, stalled or removed a client"
 
 
@@ -125,7 +127,8 @@ def sample_requests(requests: Iterable[Request]) -> list[Samples]:
 def omit_start_up(backlog: Backlog, first_fault: int) -> Backlog:
     """Let no input wait while the consumers start: until their first result, and one more pause.
 
-    The start-up ends with the first fault at the latest, and is an outage if it lasts throughout the run.
+    The start-up ends with the first fault or after `MAX_START_UP` at the latest, and is an outage if it lasts
+    throughout the run.
     """
     firsts: dict[str, int] = {}
     for wait in backlog.waits:
@@ -134,7 +137,8 @@ def omit_start_up(backlog: Backlog, first_fault: int) -> Backlog:
     if not firsts:
         return backlog
     pause = max((end - start for start, end in backlog.pauses if end < backlog.span.end), default=0)
-    ready = min(first_fault, min(firsts.values()) + pause)
+    deadline = min(wait.start for wait in backlog.waits) + MAX_START_UP
+    ready = min(first_fault, min(deadline, *firsts.values()) + pause)
     waits = [
         replace(wait, start=start)
         if wait.start < (start := min(ready, firsts.get(wait.unit, ready)))

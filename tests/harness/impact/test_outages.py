@@ -286,12 +286,19 @@ def test_later_fault_gets_only_the_rest_of_an_outage():
 
 
 @pytest.mark.parametrize(("ready", "bounds"), [(4, (0, 0)), (END + 1, (END, None))])
-def test_start_up_counts_only_if_it_outlasts_the_run(ready, bounds):
+def test_start_up_counts_in_full_only_if_it_outlasts_the_run(ready, bounds):
     empty = call(1, "consume", 0, 0.1, "info")
     drain = call(5, "consume", END + 1, END + 1.1, value=[["t/0", 0, "0"]])
     events = consume(0.2, lambda now: now < ready, successor=4)
     low, high = measure(probe(), build([*empty, *events, *drain], faults=()), "group").reads.bounds
     assert (round(low), high) == bounds
+
+
+@pytest.mark.parametrize(("ready", "seconds"), [(10, 0), (13, 3), (28, 18)])
+def test_start_up_is_excused_for_ten_seconds_at_most(ready, seconds):
+    events = [*call(1, "consume", 0, 0.1, "info"), *consume(0.2, lambda now: now < ready, successor=4)]
+    bounds = measure(probe(), build(events, faults=()), "group").reads.bounds
+    assert tuple(bounds) == pytest.approx((seconds, seconds), abs=0.5)
 
 
 def test_partition_that_is_never_served_is_no_start_up():
