@@ -179,7 +179,7 @@ def _list_remarks(
     result: RunResult, spec: Spec, system: System, config: dict[str, Any], history: History
 ) -> tuple[str, ...]:
     return (
-        *(describe_terms(config, result.terms) if result.terms else ()),
+        *(describe_terms(config, result.terms, result.results) if result.terms else ()),
         *system.get_verdict_notes(msgspec.structs.replace(spec, config=config), history, result.anomalies),
         *describe_strict_power_loss(spec.config, history, result.anomalies),
         *describe_unflushed_setup(spec.config, history, result.anomalies),

@@ -77,7 +77,7 @@ def review_blame(
     return tuple(replace(each, anomalies=tuple(map(review, each.anomalies))) for each in results)
 
 
-def describe_terms(config: Mapping[str, Any], terms: Terms) -> Iterator[str]:
+def describe_terms(config: Mapping[str, Any], terms: Terms, results: Sequence[Result] = ()) -> Iterator[str]:
     if stated := describe_stated(config):
         yield f"stated guarantee: {stated}"
     if terms.isolation and not (config.get("elle.consistency-model") or get_stated(config, ISOLATION)):
@@ -86,10 +86,15 @@ def describe_terms(config: Mapping[str, Any], terms: Terms) -> Iterator[str]:
             f"to check another level, state it with --set {ISOLATION.name}"
         )
     if terms.reads_replicas and not config.get("elle.consistency-model"):
-        yield (
-            "checked for parallel snapshot isolation at most, because replicas ran reads at repeatable-read "
-            "at most: to check a higher level, remove --set sql.reads=any"
+        model = next(filter(None, (each.measures.get("consistency_model") for each in results)), "")
+        limit = (
+            "replicas ran reads at repeatable-read at most: "
+            "to check a higher level, remove --set sql.reads=any"
         )
+        if not model:
+            yield limit
+        elif model.endswith("snapshot-isolation"):  # The replicas are not the reason for any other model.
+            yield f"checked for {model.replace('-', ' ')}, because {limit}"
 
 
 def _list_faults_before(anomaly: Anomaly, history: History) -> History:

@@ -3,14 +3,14 @@
 import msgspec
 import pytest
 
-from chaos_harness.checkers.transactions.checker import get_consistency_model
+from chaos_harness.checkers.transactions.checker import ElleChecker, get_consistency_model
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.api.stated_guarantee import Terms
-from chaos_harness.harness.run.checking.stated_guarantee import review_blame
+from chaos_harness.harness.run.checking.stated_guarantee import describe_terms, review_blame
 from chaos_harness.reports.blame import describe_blame
 
 
@@ -104,3 +104,20 @@ def test_only_the_adapter_states_a_guarantee(tmp_path, protocol):
 
     assert describe("silent.toml", "") == ""
     assert "failover may lose" in describe("stated.toml", '"guarantee.replication" = "asynchronous"')
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({}, ["checked for parallel snapshot isolation"]),
+        ({"guarantee.order": "real-time"}, ["checked for strong snapshot isolation"]),
+        ({"isolation": "read-committed"}, []),
+    ],
+)
+def test_reads_at_replicas_name_the_model_that_was_checked(settings, expected):
+    terms = Terms(reads_replicas=True)
+    config = terms.apply({"isolation": "serializable", **settings})
+    events = [{"process": 0, "type": kind, "f": "txn", "value": [["r", 1, []]]} for kind in ("invoke", "ok")]
+    result = ElleChecker().check(build_history(events), CheckContext(config=config))
+    remarks = describe_terms(config, terms, [result])
+    assert [each.partition(",")[0] for each in remarks if "replicas" in each] == expected
