@@ -118,6 +118,7 @@ class CompactionChecker(Checker):
             context,
             found,
             doubt=doubt,
+            has_unread_data=bool(acknowledged) and not judged,
             measures={
                 "keys": len(keys),
                 "acknowledged": acknowledged,

@@ -108,6 +108,7 @@ class DeliveryChecker(Checker):
         found += find_forgotten_groups(history.operations, seen)
         for name, polls in _group_polls(history.operations).items():
             found += find_stuck_consumers(seen, context, polls, seen.partitions, name=name, rebalances=False)
+        has_unread_data = bool(doubts)
         if not any(processor.given for processor in processors) and not found:
             doubts.insert(
                 0,
@@ -120,6 +121,7 @@ class DeliveryChecker(Checker):
             context,
             found,
             doubt=doubts[0] if doubts else None,
+            has_unread_data=has_unread_data,
             measures={
                 **_compute_delivery_metrics(history.operations, processors),
                 "most_missed": None if doubts else max(missed, default=None),

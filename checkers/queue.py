@@ -208,6 +208,7 @@ class TotalQueueChecker(TableChecker):
             found,
             doubt=next(iter(undecided + doubts), None),
             undecided=bool(undecided),
+            has_unread_data=bool(acknowledged and doubts),
             measures=measures,
             out_of=out_of,
             allowed=allowed,

@@ -19,6 +19,7 @@ from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
 from ..harness.api.results import (
     NO_FINAL_READ,
+    NOT_READ_BACK,
     Result,
     StepKind,
     StepRole,
@@ -65,6 +66,7 @@ def result_from_violations(
     doubt: str | None,
     undecided: bool = False,
     lacks_final_read: bool = False,
+    has_unread_data: bool = False,
     measures: Mapping[str, Any],
     out_of: Mapping[tuple[str, str], tuple[int, str]] | None = None,
     allowed: frozenset[str] = frozenset(),
@@ -74,7 +76,8 @@ def result_from_violations(
     `doubt` is the reason why finding no violation would be inconclusive, and should include a count. By
     default it means that the run tested too little. If `undecided` is true, it means that part of the history
     could not be checked. `out_of` maps (anomaly name, location) to the total that the instances are a
-    fraction of, with its unit. `lacks_final_read` is true if the doubt is a missing final read.
+    fraction of, with its unit. `lacks_final_read` is true if the doubt is a missing final read, and
+    `has_unread_data` if written data is unaccounted for in another way.
     """
     found = [_convert_violation_to_finding(v) for v in violations]
     by_witness: dict[tuple[str, str, tuple[int, ...]], Violation] = {}
@@ -93,13 +96,14 @@ def result_from_violations(
         allowed=allowed,
         find_proof_time=lambda _, ops: max(op.time for op in ops),
     )
+    code = NO_FINAL_READ if lacks_final_read else NOT_READ_BACK if has_unread_data else None
     result = Result(
         checker=checker,
         verdict=Verdict.VALID if doubt is None else Verdict.UNKNOWN,
         reason=doubt,
         measures=dict(measures),
         thin=doubt is not None and not undecided,
-        reason_code=NO_FINAL_READ if doubt is not None and lacks_final_read else msgspec.UNSET,
+        reason_code=code if doubt is not None and code else msgspec.UNSET,
     )
     return add_violations(result, anomalies)
 

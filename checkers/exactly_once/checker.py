@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+import msgspec
+
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.history.history import History
-from ...harness.api.results import Result, Verdict, add_violations
+from ...harness.api.results import NOT_READ_BACK, Result, Verdict, add_violations
 from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..log.observations import Observations, collect_observations
@@ -64,12 +66,15 @@ class ExactlyOnceChecker(Checker):
             result = result_from_violations("", history, context, more, doubt=None, measures={})
             anomalies = drop_symptoms(anomalies + result.anomalies)
         reason = find_inconclusive_reason(seen, transfers, outputs)
+        measures = _compute_pipeline_metrics(seen, transfers, outputs)
+        has_data = measures["inputs"] or measures["committed"]
         result = Result(
             checker="exactly-once",
             verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
             reason=reason,
-            measures=_compute_pipeline_metrics(seen, transfers, outputs),
+            measures=measures,
             thin=reason is not None,
+            reason_code=NOT_READ_BACK if reason and has_data else msgspec.UNSET,
         )
         return add_violations(result, anomalies)
 

@@ -120,6 +120,7 @@ class GroupChecker(Checker):
             *stuck,
         ]
         ok = sum(turn.operation.outcome == "ok" for turn in every)
+        has_unread_data = bool(doubts)
         if not any(turn.records for turn in every):
             doubts.insert(
                 0, f"0 records were delivered to members ({ok} of {len(every)} poll cycles succeeded)"
@@ -130,6 +131,7 @@ class GroupChecker(Checker):
             context,
             found,
             doubt=doubts[0] if doubts else None,
+            has_unread_data=has_unread_data,
             measures=compute_group_metrics(every, effects),
             out_of={
                 (name, partition): (

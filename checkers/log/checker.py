@@ -13,7 +13,7 @@ from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.log_settings import EXACT_OFFSETS
-from ...harness.api.results import NO_FINAL_READ, Result, Verdict, add_note, add_violations
+from ...harness.api.results import NO_FINAL_READ, NOT_READ_BACK, Result, Verdict, add_note, add_violations
 from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..violations import Violation, result_from_violations
@@ -159,15 +159,17 @@ class LogChecker(Checker):
             or describe_withheld_records(seen)
             or next((each.describe() for each in missing), None)
         )
+        measures = _compute_log_metrics(seen)
+        code: str | msgspec.UnsetType = msgspec.UNSET
+        if reason is not None and measures["acknowledged"]:
+            code = NO_FINAL_READ if _list_unread_partitions(seen) else NOT_READ_BACK
         result = Result(
             checker="log",
             verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
             reason=reason,
-            measures=_compute_log_metrics(seen),
+            measures=measures,
             thin=reason is not None and skipped is None,
-            reason_code=NO_FINAL_READ
-            if reason is not None and _list_unread_partitions(seen)
-            else msgspec.UNSET,
+            reason_code=code,
         )
         result = add_violations(result, drop_symptoms(anomalies))
         if is_compacted:

@@ -22,7 +22,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.history import History
-from ...harness.api.results import Anomaly, Result, TimelineEntry, Verdict, add_violations
+from ...harness.api.results import NOT_READ_BACK, Anomaly, Result, TimelineEntry, Verdict, add_violations
 from ...harness.histories.analysis.fault_intervals import find_fault_intervals
 from ...harness.histories.analysis.timeline import find_active_faults
 from ..log.observations import FinalRead, to_hashable
@@ -66,6 +66,7 @@ def check_kafka_transactions(history: History, context: CheckContext) -> Result:
         verdict=Verdict.VALID if reason is None else Verdict.UNKNOWN,
         reason=reason,
         thin=reason is not None,
+        reason_code=NOT_READ_BACK if reason and _count_committed_sends(txns) else msgspec.UNSET,
         measures={
             "model": "kafka",
             "isolation": isolation,
@@ -206,11 +207,15 @@ def _report_anomalous_polls(
     directs.record_anomaly_occurrences(name, len(places), describe_anomalous_polls())
 
 
+def _count_committed_sends(txns: Transactions) -> int:
+    return int(((txns.kind == WRITE) & (txns.outcome[txns.txn] == OK)).sum())
+
+
 def get_inconclusive_reason(txns: Transactions, finals: dict[str, FinalRead | None]) -> str | None:
     """Return the reason why finding no anomaly would be inconclusive, or None if the history can be called
     valid.
     """
-    sent = int(((txns.kind == WRITE) & (txns.outcome[txns.txn] == OK)).sum())
+    sent = _count_committed_sends(txns)
     polled = int((txns.kind == READ).sum())
     if not sent:
         return f"0 of {len(txns)} transactions committed a send"

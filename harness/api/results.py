@@ -201,6 +201,9 @@ LEFT_OUT = "left_out"
 NO_FINAL_READ = "no-final-read"
 """The `Result.reason_code` of a check that is inconclusive because a final read is missing or incomplete."""
 
+NOT_READ_BACK = "not-read-back"
+"""The `Result.reason_code` of any other check that could not account for all the data that was written."""
+
 
 class Result(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one checker.
