@@ -9,25 +9,29 @@ skipped, and a run on a busy machine is not stored, so repeat the command until 
 from __future__ import annotations
 
 import argparse
+import asyncio
+import contextlib
 import os
 import runpy
 import statistics
 import subprocess
 import sys
-import time
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
+import java_consumers
 import msgspec
 from kafka_clients import BUILD, BUILDS, CLIENTS, ROOT
 
 from chaos_harness.harness.api.durations import shift_fault
 from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.history.op_kinds import KINDS
-from chaos_harness.harness.api.impact import Impact
+from chaos_harness.harness.api.impact import Impact, Outage, Period
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, summarize_impacts
 from chaos_harness.harness.campaign.sweep.matrix import cell_spec, load_matrix
+from chaos_harness.harness.impact.outages import MIN_OUTAGE
 from chaos_harness.harness.impact.service import collect_requests, measure_service
 from chaos_harness.harness.impact.spans import SECOND, Span
 from chaos_harness.harness.impact.traffic import list_requests
@@ -38,7 +42,7 @@ STUDIES = (
     "broker-crash", "acks", "min-insync-replicas", "unclean-election", "consumer-crash", "producer-crash",
     "quorum-pairs",
 )  # fmt: skip
-JAVA_ROWS = {"broker-crash": ("killed",), "acks": ("acks=all",), "consumer-crash": ("eager", "cooperative")}
+JAVA_ROWS = (("broker-crash", "killed"), ("acks", "acks=all"), *java_consumers.ROWS)
 MAX_LOAD = 6
 JAVA_START_MS = 15_000
 CASSANDRA_START_MS = 30_000
@@ -48,7 +52,7 @@ def list_rows(studies: list[str]) -> Iterator[tuple[str, str, str]]:
     """Yield the study, the row and the client of each run."""
     for study in studies:
         yield from ((study, row.name, "bundled") for row in load_matrix(study).rows)
-        yield from ((study, row, "java") for row in JAVA_ROWS.get(study, ()))
+        yield from ((study, row, "java") for name, row in JAVA_ROWS if name == study)
 
 
 def build_spec(study: str, name: str, client: str) -> Spec:
@@ -62,25 +66,16 @@ def build_spec(study: str, name: str, client: str) -> Spec:
 
 
 def _use_java(spec: Spec) -> Spec:
-    if not (ROOT / BUILD / "java/Driver.class").exists():
-        for command in BUILDS["java"]:
-            subprocess.run(command, shell=True, check=True, cwd=ROOT)
     assert spec.schedule is not None
     faults = tuple(shift_fault(each, JAVA_START_MS) for each in spec.schedule.faults)
-    # A driver cannot run `group`. The consumers of `queue` are a group too, on the clients with odd numbers.
-    workload, partitions = ("queue", 6) if spec.workload == "group" else ("produce", 1)
-    settings = {
-        name: value for name, value in spec.settings.items() if not name.startswith(("group.", "witness."))
-    }
     return msgspec.structs.replace(
         spec,
-        workload=workload,
         driver=CLIENTS["java"][1].replace(BUILD, str(ROOT / BUILD)),
         concurrency=spec.concurrency or 2,
         time_limit_ms=spec.time_limit_ms + JAVA_START_MS,
         schedule=msgspec.structs.replace(spec.schedule, faults=faults),
         # The probes would use the bundled client.
-        settings={**settings, f"{workload}.partitions": partitions, "probe.interval.ms": 0},
+        settings={**spec.settings, "produce.partitions": 1, "probe.interval.ms": 0},
     )
 
 
@@ -113,29 +108,51 @@ def _move_to_cassandra(spec: Spec) -> Spec:
     )
 
 
-def measure(study: str, row: str, client: str, out: Path) -> bool:
-    """Run one row, and return True if its figures were stored."""
-    loads = {0: os.getloadavg()[0]}
-
-    def sample_load(_: object) -> None:
-        loads[int(time.monotonic())] = os.getloadavg()[0]
-
-    spec = build_spec(study, row, client)
-    outcome = execute_spec(spec, root=out, observe=sample_load)
-    result, impact = outcome.result, outcome.result.impact
+def run_row(study: str, row: str, client: str, out: Path) -> Impact | None:
+    """Run one row, and return its measures, or None if the run was inconclusive."""
+    if client == "java" and (study, row) in java_consumers.ROWS:
+        wait_s = asyncio.run(java_consumers.measure_wait(study, row))
+        reads = Outage(wait_s, wait_s, (Period(0, wait_s),)) if wait_s * SECOND >= MIN_OUTAGE else Outage()
+        return Impact(start_s=0, end_s=wait_s, reads=reads)
+    outcome = execute_spec(build_spec(study, row, client), root=out)
+    result = outcome.result
     if result.interrupted:
         raise KeyboardInterrupt
-    load = round(statistics.mean(loads.values()), 1)
-    if spec.driver and spec.workload == "produce" and impact and impact.faults and outcome.folder:
-        impact = measure_sends(outcome.folder, impact)
+    if result.verdict == "unknown" or not result.impact or not outcome.folder:
+        print(f"{outcome.folder}: {result.verdict}: {result.reason}")
+        return None
+    return measure_sends(outcome.folder, result.impact) if client == "java" else result.impact
+
+
+@contextlib.contextmanager
+def sample_load() -> Iterator[list[float]]:
+    """Yield a list that gets the machine's load every second."""
+    loads, ended = [os.getloadavg()[0]], threading.Event()
+
+    def sample() -> None:
+        while not ended.wait(1):
+            loads.append(os.getloadavg()[0])
+
+    threading.Thread(target=sample).start()
+    try:
+        yield loads
+    finally:
+        ended.set()
+
+
+def measure(study: str, row: str, client: str, out: Path) -> bool:
+    """Run one row, and return True if its figures were stored."""
+    if client == "java" and not (ROOT / BUILD / "java/Driver.class").exists():
+        for command in BUILDS["java"]:
+            subprocess.run(command, shell=True, check=True, cwd=ROOT)
+    with sample_load() as loads:
+        impact = run_row(study, row, client, out)
+    load = round(statistics.mean(loads), 1)
     every = summarize_impacts([impact] if impact else [])
     figures = {name: every[name] for name in (LOST, WRITE_OUTAGE, READ_OUTAGE) if name in every}
     shown = "; ".join(f"{name} {each.format_spread()}" for name, each in figures.items())
-    print(
-        f"{study}, {row}, {client} client, load {load}: {result.verdict} ({result.reason}); {shown}",
-        flush=True,
-    )
-    if load > MAX_LOAD or result.verdict == "unknown" or figures.keys() <= {LOST}:
+    print(f"{study}, {row}, {client} client, load {load}: {shown}", flush=True)
+    if load > MAX_LOAD or figures.keys() <= {LOST}:
         return False
     with MANUAL["REAL"].open("ab") as file:
         file.write(msgspec.json.encode(MANUAL["RealRun"](study, row, client, load, figures)) + b"\n")
