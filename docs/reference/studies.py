@@ -1,7 +1,5 @@
 """Measures the bundled studies (`make studies`), and renders their page from the stored measurements."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path
