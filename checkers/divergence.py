@@ -61,6 +61,7 @@ class DivergenceChecker(Checker):
             context,
             found,
             doubt=doubt,
+            has_unread_data=any(each.outcome == "ok" for each in history.operations),
             measures={"keys": len(last), "divergent": divergent if last else None},
         )
 

@@ -133,6 +133,7 @@ class KeyedOrderChecker(Checker):
             context,
             found,
             doubt=doubt,
+            is_ambiguous=bool(doubtful),
             measures={
                 "keys": len(sends),
                 "records_judged": judged,

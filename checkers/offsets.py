@@ -84,6 +84,7 @@ class OffsetsChecker(Checker):
             context,
             found,
             doubt=doubt,
+            is_ambiguous=bool(unproven),
             measures={"answers": count, "judged": judged, "epochs": epochs},
             out_of={
                 ("nonmonotonic-end-offset", partition): (len(of), "responses")

@@ -80,6 +80,7 @@ class SkewChecker(Checker):
             context,
             found,
             doubt=doubt,
+            has_unread_data=bool(acknowledged),
             measures=_imbalance_metrics(history.operations, acknowledged),
         )
 

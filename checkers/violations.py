@@ -18,6 +18,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
 from ..harness.api.results import (
+    AMBIGUOUS,
     NO_FINAL_READ,
     NOT_READ_BACK,
     Result,
@@ -67,6 +68,7 @@ def result_from_violations(
     undecided: bool = False,
     lacks_final_read: bool = False,
     has_unread_data: bool = False,
+    is_ambiguous: bool = False,
     measures: Mapping[str, Any],
     out_of: Mapping[tuple[str, str], tuple[int, str]] | None = None,
     allowed: frozenset[str] = frozenset(),
@@ -77,7 +79,8 @@ def result_from_violations(
     default it means that the run tested too little. If `undecided` is true, it means that part of the history
     could not be checked. `out_of` maps (anomaly name, location) to the total that the instances are a
     fraction of, with its unit. `lacks_final_read` is true if the doubt is a missing final read, and
-    `has_unread_data` if written data is unaccounted for in another way.
+    `has_unread_data` if written data is unaccounted for in another way. `is_ambiguous` is true if the
+    doubt is a possible anomaly.
     """
     found = [_convert_violation_to_finding(v) for v in violations]
     by_witness: dict[tuple[str, str, tuple[int, ...]], Violation] = {}
@@ -96,7 +99,8 @@ def result_from_violations(
         allowed=allowed,
         find_proof_time=lambda _, ops: max(op.time for op in ops),
     )
-    code = NO_FINAL_READ if lacks_final_read else NOT_READ_BACK if has_unread_data else None
+    codes = {NO_FINAL_READ: lacks_final_read, NOT_READ_BACK: has_unread_data, AMBIGUOUS: is_ambiguous}
+    code = next((name for name, applies in codes.items() if applies), None)
     result = Result(
         checker=checker,
         verdict=Verdict.VALID if doubt is None else Verdict.UNKNOWN,

@@ -121,6 +121,7 @@ class WatchChecker(Checker):
             found,
             doubt=stalled or thin,
             undecided=stalled is not None,
+            has_unread_data=bool(acknowledged),
             measures={
                 "changes": len(revisions),
                 "received": sum(len(batch.changes) for batch in batches),

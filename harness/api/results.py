@@ -201,6 +201,9 @@ LEFT_OUT = "left_out"
 NO_FINAL_READ = "no-final-read"
 """The `Result.reason_code` of a check that is inconclusive because a final read is missing or incomplete."""
 
+AMBIGUOUS = "ambiguous"
+"""The `Result.reason_code` of a check that saw what may be an anomaly, but also has a legal explanation."""
+
 NOT_READ_BACK = "not-read-back"
 """The `Result.reason_code` of any other check that could not account for all the data that was written."""
 
@@ -247,6 +250,15 @@ def add_violations(result: Result, anomalies: Sequence[Anomaly]) -> Result:
         thin=False,
         reason_code=msgspec.UNSET,
         otherwise=doubt,
+    )
+
+
+def restore_doubt(result: Result) -> Result:
+    """Return an invalid result with the verdict that it would have had without its violations."""
+    if not (doubt := result.otherwise):
+        return msgspec.structs.replace(result, verdict=Verdict.VALID)
+    return msgspec.structs.replace(
+        result, verdict=doubt.verdict, reason=doubt.reason, thin=doubt.thin, reason_code=doubt.reason_code
     )
 
 

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from .anomalies import Severity, get_anomaly_definition
-from .results import Anomaly, Result, Verdict
+from .results import Anomaly, Result, Verdict, restore_doubt
 
 SECONDARY = "secondary"
 """Key in `Anomaly.data` that is true for a secondary anomaly."""
@@ -43,14 +43,21 @@ def drop_symptoms(anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
 
 def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
     """Apply `drop_symptoms` to the anomalies of several checkers together."""
-    kept = set(map(id, drop_symptoms([each for result in results for each in result.anomalies])))
+    remaining = drop_symptoms([each for result in results for each in result.anomalies])
+    kept = set(map(id, remaining))
+    # A stuck client also explains why not everything was read.
+    is_stuck = any(
+        not a.allowed and get_anomaly_definition(a.name).severity is Severity.STUCK for a in remaining
+    )
 
     def trim(result: Result) -> Result:
         anomalies = tuple(each for each in result.anomalies if id(each) in kept)
         if len(anomalies) == len(result.anomalies):
             return result
-        verdict = Verdict.VALID if all(each.allowed for each in anomalies) else result.verdict
-        return msgspec.structs.replace(result, anomalies=anomalies, verdict=verdict)
+        result = msgspec.structs.replace(result, anomalies=anomalies)
+        if result.verdict is not Verdict.INVALID or not all(each.allowed for each in anomalies):
+            return result
+        return msgspec.structs.replace(result, verdict=Verdict.VALID) if is_stuck else restore_doubt(result)
 
     return [trim(result) for result in results]
 

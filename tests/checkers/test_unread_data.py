@@ -7,6 +7,8 @@ from told import told
 
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import build_history, read_history
+from chaos_harness.harness.api.results import Anomaly, Result, Verdict, add_violations
+from chaos_harness.harness.api.symptoms import SECONDARY, drop_symptoms_across
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 HERE = Path(__file__).parent
@@ -31,6 +33,9 @@ def is_thin(history, checker):
         ("group", "consume-lost--the-effects-were-never-read"),
         ("delivery", "consume-lost--a-group-did-not-come-to-the-end"),
         ("compaction", "compaction-lost-key--the-view-did-not-come-to-the-end"),
+        ("skew", "counter-under--there-is-no-total"),
+        ("watch", "watch-gap--nobody-watched-to-the-end"),
+        ("divergence", "divergence--nobody-looked"),
     ],
 )
 def test_unread_data_is_not_too_little_activity(checker, name):
@@ -46,3 +51,30 @@ def test_an_undrained_queue_is_not_too_little_activity():
 def test_a_run_without_an_acknowledged_write_has_too_little_activity(checker):
     path = HERE / "transactions/histories/kafka/aborted-read--nothing-was-committed.unknown.jsonl"
     assert is_thin(read_history(path), checker)
+
+
+@pytest.mark.parametrize(
+    ("checker", "name", "expected"),
+    [
+        ("offsets", "nonmonotonic-end-offset--answers-without-an-epoch", False),
+        ("offsets", "nonmonotonic-end-offset--nobody-answered", True),
+        ("keyed-order", "key-order-violation--a-poll-of-unknown-outcome-may-have-processed-it", False),
+        ("keyed-order", "key-order-violation--no-two-of-a-key", True),
+    ],
+)
+def test_a_possible_anomaly_is_not_too_little_activity(checker, name, expected):
+    assert is_thin(read_history(HERE / f"histories/{checker}/{name}.unknown.jsonl"), checker) == expected
+
+
+@pytest.mark.parametrize(
+    ("cause", "before", "after"),
+    [("duplicate", "unknown", "unknown"), ("duplicate", "valid", "valid"), ("lso-stuck", "unknown", "valid")],
+)
+def test_dropping_a_symptom_keeps_the_doubt_of_its_checker(cause, before, after):
+    symptom = Anomaly(name="phantom-offset", summary="", ops=(1,), data={SECONDARY: True})
+    group = add_violations(Result(checker="group", verdict=Verdict(before)), [symptom])
+    log = add_violations(
+        Result(checker="log", verdict=Verdict.VALID), [Anomaly(name=cause, summary="", ops=(1,))]
+    )
+    trimmed, _ = drop_symptoms_across([group, log])
+    assert (trimmed.anomalies, trimmed.verdict) == ((), after)

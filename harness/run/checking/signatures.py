@@ -22,7 +22,7 @@ from ...api.failures import ACCEPT_AS, CHECKERS, FLAW, MAY_BE_LOSS, SIGNATURE, W
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
 from ...api.history.ops import Op
-from ...api.results import Anomaly, Result, Verdict
+from ...api.results import Anomaly, Result, Verdict, restore_doubt
 from ...api.schedule import BEFORE_CRASH
 from ...api.spec import Spec
 from ...faults.implied_kinds import includes_kinds
@@ -252,14 +252,9 @@ def sign_results(
 
 def _waive(result: Result) -> Result:
     """Return the result that remains once all its violations are accepted."""
-    doubt = result.otherwise
     # Accepting that a client is stuck also accepts that it did not read everything.
     is_stuck = any(
         ACCEPT_AS in each.data and get_anomaly_definition(each.name).severity is Severity.STUCK
         for each in result.anomalies
     )
-    if not doubt or is_stuck:
-        return replace(result, verdict=Verdict.VALID)
-    return replace(
-        result, verdict=doubt.verdict, reason=doubt.reason, thin=doubt.thin, reason_code=doubt.reason_code
-    )
+    return replace(result, verdict=Verdict.VALID) if is_stuck else restore_doubt(result)

@@ -89,12 +89,12 @@ def describe_terms(config: Mapping[str, Any], terms: Terms, results: Sequence[Re
         model = next(filter(None, (each.measures.get("consistency_model") for each in results)), "")
         limit = (
             "replicas ran reads at repeatable-read at most: "
-            "to check a higher level, remove --set sql.reads=any"
+            "no higher level can be checked with --set sql.reads=any"
         )
         if not model:
             yield limit
         elif model.endswith("snapshot-isolation"):  # The replicas are not the reason for any other model.
-            yield f"checked for {model.replace('-', ' ')}, because {limit}"
+            yield f"checked for {model.replace('-', ' ')}, and {limit}"
 
 
 def _list_faults_before(anomaly: Anomaly, history: History) -> History:

@@ -35,6 +35,7 @@ from ...api.impact import Impact
 from ...api.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.results import (
     NO_FINAL_READ,
+    NOT_READ_BACK,
     Anomaly,
     ControlRun,
     Result,
@@ -60,6 +61,7 @@ from ..recording import (
     NODE_EXITED,
     NOT_REACHED,
     READS_SKIPPED,
+    RECOVER_FAILED,
     RECOVERY_TIMEOUT,
     Phases,
     Problem,
@@ -88,6 +90,8 @@ UNRECOVERED: Final = (RECOVERY_TIMEOUT, STILL_FAILING, UNPROVEN + FAILED_RECOVER
 """The codes of the problem that the cluster did not recover."""
 _CONSEQUENCES: Final = (RECOVERY_TIMEOUT, STILL_FAILING, "final-timeout", "heal-unverified")
 """The codes of the problems that a failure which ended the run explains."""
+_UNCHECKED: Final = ("final-timeout", "replica-unread", "leader-unread", RECOVER_FAILED, "checker-error")
+"""The codes of the problems that leave data unread or unchecked."""
 _LITTLE_ACTIVITY: Final = frozenset(
     {"too-few-operations", "no-fault-scheduled", "no-fault-effective", "no-overlap", "no-failover"}
     | {"request-not-sent", "links-unused", NOT_REACHED}
@@ -205,12 +209,10 @@ class RunResult(msgspec.Struct, kw_only=True):
     @property
     def unchecked_because(self) -> str | None:
         """The reason why the data was not read back or a checker failed, which an `invalid` verdict omits."""
-        reasons: list[str | None] = [
-            each.reason for each in self.problems if each.code in ("final-timeout", "checker-error")
-        ]
+        reasons: list[str | None] = [each.reason for each in self.problems if each.code in _UNCHECKED]
         if not self.unread_because:
             results = (each.otherwise or each for each in self.results)
-            reasons += [each.reason for each in results if each.reason_code == NO_FINAL_READ]
+            reasons += [each.reason for each in results if each.reason_code in (NO_FINAL_READ, NOT_READ_BACK)]
         return next(iter(reasons), None)
 
     @property

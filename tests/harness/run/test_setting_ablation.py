@@ -152,7 +152,9 @@ def test_rerun_is_not_repeated(weigh: Any) -> None:
     assert weigh(known, {}) == (known, [])
 
 
-@pytest.mark.parametrize("problems", [(), (Problem("timed out", code="final-timeout"),)])
+@pytest.mark.parametrize(
+    "problems", [(), (Problem("timed out", code="final-timeout"),), (Problem("down", code="node-exited"),)]
+)
 def test_control_run_with_another_anomaly_needs_its_final_read(problems, monkeypatch) -> None:
     control = outcome(msgspec.structs.replace(lost(SIZE), name="duplicate")).result
     control.problems = problems
