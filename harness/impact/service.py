@@ -54,10 +54,10 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
     gaps = {name: _Gaps(each, faults) for name, each in found.items()}
     own_faults = _find_own_faults(history) if found.get("output") else Spans()
     reaches = Spans((start - MIN_OUTAGE, end + SETTLING) for _, (start, end), _ in faults)
-    everything = [gap for each in gaps.values() for gap in each.all]
-    provoked = [gap.proven or gap.possible for gap in everything if _begins_in(gap, reaches)]
+    provoked = {name: [g for g in each.all if _begins_in(g, reaches)] for name, each in gaps.items()}
+    stalls = (gap.proven or gap.possible for each in provoked.values() for gap in each)
     others = {name: [g for g in each.all if not _begins_in(g, reaches)] for name, each in gaps.items()}
-    disturbed = Spans((start, end + SETTLING) for start, end in (*(each.span for each in faults), *provoked))
+    disturbed = Spans((start, end + SETTLING) for start, end in (*(each.span for each in faults), *stalls))
     latencies = tuple(filter(None, (each.measure_outside(disturbed, span) for each in evidence.samples)))
     unmeasured = dict(evidence.unmeasured)
     if not latencies:
@@ -69,7 +69,7 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
         faults=tuple(_measure_fault(fault, gaps, evidence.samples, own_faults) for fault in faults),
         writes=summarize(gaps["writes"].all, heals) if "writes" in gaps else None,
         reads=None if "reads" in unmeasured else summarize(read_gaps, heals),
-        unprovoked=tuple(_list_unprovoked(others, own_faults)),
+        unprovoked=tuple(_list_unprovoked(others, provoked, own_faults)),
         latencies=latencies,
         unmeasured=unmeasured,
     )
@@ -211,8 +211,14 @@ def _measure_fault(
     )
 
 
-def _list_unprovoked(gaps: Mapping[str, Sequence[Gap]], own_faults: Spans) -> Iterator[FaultSpan]:
+def _list_unprovoked(
+    gaps: Mapping[str, Sequence[Gap]], provoked: Mapping[str, Sequence[Gap]], own_faults: Spans
+) -> Iterator[FaultSpan]:
     """Yield a row for each time of outages that began without a fault."""
+    shown = {
+        name: Spans((gap.proven.start, gap.proven.end + SETTLING) for gap in each if gap.proven)
+        for name, each in provoked.items()
+    }
     spans = Spans(gap.proven for each in gaps.values() for gap in each if gap.proven)
     rows: list[dict[str, list[Gap]]] = [{name: [] for name in gaps} for _ in spans]
     for name, each in gaps.items():
@@ -223,7 +229,9 @@ def _list_unprovoked(gaps: Mapping[str, Sequence[Gap]], own_faults: Spans) -> It
         # The workload's own faults cannot stop the probes.
         has_stopped_probes = bool(row.get("writes") or row.get("reads"))
         is_own = not has_stopped_probes and own_faults.overlaps(span.start - SETTLING, span.end)
-        yield _describe(span, OWN_FAULT if is_own else "", {name: summarize(row[name]) for name in row})
+        # A fault's outage can spread to further partitions, as when a whole group joins a rebalance.
+        if is_own or any(each and Spans([span]).subtract(shown[name]).total for name, each in row.items()):
+            yield _describe(span, OWN_FAULT if is_own else "", {name: summarize(row[name]) for name in row})
 
 
 def _describe(span: Span, label: str, outages: Mapping[str, Outage]) -> FaultSpan:

@@ -305,3 +305,13 @@ def test_partition_that_is_never_served_is_no_start_up():
     unserved = call(2, "send", 1, 1.002, key="t/1", value="other")
     low, high = measure(probe(), build([*consume(0.2), *unserved], faults=()), "group").reads.bounds
     assert low > END - 2 and high is None
+
+
+@pytest.mark.parametrize(("end", "rows"), [(20, []), (23, [10])])
+def test_outage_that_spreads_to_another_partition_gets_no_row_of_its_own(end, rows):
+    def respond(now, unit):
+        return (down(10, 20) if unit == "a" else down(13, end))(now, unit)
+
+    impact = measure(probe(respond, units="ab"), build(faults=((10, 10.3),)))
+    assert impact.faults[0].writes.longest_s == 10
+    assert [row.writes.longest_s for row in impact.unprovoked] == rows
