@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 
-from ..harness.api.history.ops import Operation, Process
+from ..harness.api.history.ops import Operation
 from .committed_offsets import Fetch, Write, find_wrong_fetches
 from .log.observations import Observations
 from .violations import Violation
@@ -23,7 +23,7 @@ def find_offset_regressions(
     writes: list[Write] = []
     fetches: list[Fetch] = []
     killed: list[Operation] = []
-    positions: defaultdict[Process, dict[str, int]] = defaultdict(dict)
+    positions: defaultdict[object, dict[str, int]] = defaultdict(dict)
     pipelines: defaultdict[object, dict[str, int]] = defaultdict(dict)
     for operation in (each for each in operations if each.f == "sink"):
         extra = {} if operation.completion is None else operation.completion.extra
@@ -31,18 +31,18 @@ def find_offset_regressions(
             killed.append(operation)
         for name, offset in extra.get("resumed", ()):
             fetches.append(Fetch(str(name), int(offset), operation, is_position=True))
-            positions[operation.process][str(name)] = int(offset)
+            positions[_get_consumer(operation)][str(name)] = int(offset)
             pipelines[operation.invoke.key][str(name)] = 0
         for commit in extra.get("commits", ()):
             for name, offset in commit["offsets"]:
                 is_ok = commit["outcome"] == "ok"
                 writes.append(Write(str(name), int(offset), operation, is_ok, may_rewind=True))
-                positions[operation.process][str(name)] = int(offset)
-    # A process that has reported no position yet may have resumed anywhere in the partitions of its pipeline.
+                positions[_get_consumer(operation)][str(name)] = int(offset)
+    # A consumer that has reported no position may have resumed anywhere in the partitions of its pipeline.
     writes += [
         Write(name, offset, operation, False, may_rewind=True, is_reported=False)
         for operation in killed
-        for name, offset in (positions[operation.process] or pipelines[operation.invoke.key]).items()
+        for name, offset in (positions[_get_consumer(operation)] or pipelines[operation.invoke.key]).items()
     ]
     return [each.to_violation() for each in find_wrong_fetches(writes, fetches, seen)]
 
@@ -78,3 +78,8 @@ def find_forgotten_groups(
         for group in fetches
         for each in find_wrong_fetches(writes[group] + unreported, fetches[group], seen)
     ]
+
+
+def _get_consumer(sink: Operation) -> object:
+    """Identify the consumer of an operation. A process opens a new one each time it claims a pipeline."""
+    return sink.process, sink.invoke.key, sink.invoke.extra.get("claim")
