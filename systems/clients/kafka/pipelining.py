@@ -13,6 +13,9 @@ TransactionManager):
   epoch and resends the partition's in-flight batches, numbered from 0. Other partitions get no new batches
   until their old ones are finished.
 - A transactional batch fails after `delivery.timeout.ms`, and its transaction fails with it.
+
+One rule is added. A leader accepts any sequence number from a producer that it does not know, so a new leader
+gets no later batch of a partition while the first one is unfinished at the old leader.
 """
 
 from __future__ import annotations
@@ -57,6 +60,8 @@ class Accumulator(MessageAccumulator):
         self._places: dict[MessageBatch, int] = {}
         self._identities: dict[MessageBatch, tuple[int, int]] = {}
         self._renumbered: dict[TopicPartition, _Renumbering] = {}
+        self._firsts: dict[TopicPartition, tuple[MessageBatch, int]] = {}
+        """Each partition's first batch, and the leader to which it was last sent."""
 
     def reset_partition_sequence_numbers(self, partition: TopicPartition) -> None:
         """Resend the partition's in-flight batches with the current producer id and epoch, numbered from
@@ -83,7 +88,7 @@ class Accumulator(MessageAccumulator):
         self._batches[batch.tp] = collections.deque((*again, *fresh))
 
     def drain_by_nodes(self, ignore_nodes: Any, muted_partitions: Any = frozenset()) -> Any:
-        waiting = {partition for partition in self._batches if self._awaits_old_epoch(partition)}
+        waiting = {p for p in self._batches if self._awaits_old_epoch(p) or self._awaits_first_batch(p)}
         return super().drain_by_nodes(ignore_nodes, muted_partitions | waiting)
 
     def wake_sender(self) -> None:
@@ -96,6 +101,8 @@ class Accumulator(MessageAccumulator):
         batch = super()._pop_batch(tp)
         if self._txn_manager is None:
             return batch
+        if tp not in self._firsts or self._firsts[tp][0] is batch:
+            self._firsts[tp] = batch, self._cluster.leader_for_partition(tp)
         if not again:
             self._sent += 1
             self._places[batch] = self._sent
@@ -136,6 +143,12 @@ class Accumulator(MessageAccumulator):
             self._identities[b] != self._get_producer_id_and_epoch()
             for b in self._iter_unfinished_batches(partition)
         )
+
+    def _awaits_first_batch(self, partition: TopicPartition) -> bool:
+        first, leader = self._firsts.get(partition, (None, None))
+        if first is None or first.future.done() or first is self._batches[partition][0]:
+            return False
+        return self._cluster.leader_for_partition(partition) not in (leader, None, -1)
 
     def _iter_unfinished_batches(self, partition: TopicPartition) -> Iterator[MessageBatch]:
         return (batch for batch in self._places if batch.tp == partition)
