@@ -32,6 +32,7 @@ class PostgresTransactions(SqlClient):
         self._nodes: dict[object, str | None] = {}
         self._password = cluster.credentials.password
         self._protocol = PostgresProtocol()
+        self._protocol.prepares = True
         self._settings = self._protocol.fill_settings({**config, **get_login(cluster)})
         self._reads_standby = config["reads"] == "standby" and not node
         super().__init__(

@@ -28,6 +28,8 @@ class PostgresProtocol(SqlProtocol):
         sql.WRITE.name: (WRITE, *list_fallbacks(UPSERT, PLAIN_WRITE)),
         sql.APPEND.name: (APPEND, *list_fallbacks(UPSERT, *CONCATENATIONS)),
     }
+    prepares = False
+    """Whether statements are prepared. Compatible servers and connection pools may not support that."""
 
     def get_driver(self) -> Database:
         from .simple_query import DRIVER
@@ -35,9 +37,9 @@ class PostgresProtocol(SqlProtocol):
         return DRIVER
 
     async def connect(self, address: Address, config: Mapping[str, Any]) -> Connection:
-        from .simple_query import SimpleConnection
+        from .simple_query import PreparingConnection, SimpleConnection
 
-        connection = SimpleConnection()
+        connection = PreparingConnection() if self.prepares else SimpleConnection()
         await connection.open(
             address,
             user=config["sql.user"],

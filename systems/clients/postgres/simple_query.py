@@ -106,3 +106,21 @@ class SimpleConnection:
         if request and isinstance(error, CODEC_ERRORS):
             return report_codec_error(request, error)
         return QueryError(f"{type(error).__name__}: {error}")
+
+
+class PreparingConnection(SimpleConnection):
+    """Prepares each statement that has parameters, so that the server parses and plans it only once."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._calls: dict[str, str] = {}
+
+    async def fetch(self, statement: str, *parameters: str) -> Sequence[Sequence[Any]]:
+        if parameters and statement not in self._calls:
+            name = f"chaos_{len(self._calls)}"
+            first, *rest = statement.split("?")
+            body = first + "".join(f"${number}{text}" for number, text in enumerate(rest, 1))
+            # A prepared statement outlives its transaction, even one that is rolled back.
+            await super().fetch(f"PREPARE {name} AS {body}")
+            self._calls[statement] = f"EXECUTE {name}({', '.join('?' * len(rest))})"
+        return await super().fetch(self._calls.get(statement, statement), *parameters)

@@ -88,3 +88,31 @@ def test_response_that_arrives_in_pieces_before_the_connection_ends(response, ou
                 connection.close()
 
     assert asyncio.run(query()) == outcome
+
+
+def test_a_statement_with_parameters_is_prepared_once():
+    queries = []
+
+    async def serve(reader, writer):
+        await reader.readexactly(int.from_bytes(await reader.readexactly(4)) - 4)
+        writer.write(LOGGED_IN)
+        for response in (CONFLICT + READY, DONE, DONE, DONE):
+            length = int.from_bytes((await reader.readexactly(5))[1:])
+            queries.append((await reader.readexactly(length - 4))[:-1].decode())
+            writer.write(response)
+        writer.close()
+
+    async def scenario():
+        protocol = PostgresProtocol()
+        protocol.prepares = True
+        async with await asyncio.start_server(serve, "127.0.0.1") as server:
+            connection = await protocol.open(server.sockets[0].getsockname(), protocol.fill_settings({}))
+            with pytest.raises(SqlError):
+                await connection.execute("SELECT ?, ?", "a", "b")
+            await connection.execute("SELECT ?, ?", "a", "b")
+            await connection.execute("SELECT ?, ?", "it's", "?")
+            connection.close()
+
+    asyncio.run(scenario())
+    prepare = "PREPARE chaos_0 AS SELECT $1, $2"
+    assert queries == [prepare, prepare, "EXECUTE chaos_0('a', 'b')", "EXECUTE chaos_0('it''s', '?')"]
