@@ -210,7 +210,7 @@ studies: $(VENV)/installed
 	$(BIN)/python docs/reference/studies.py $(STUDIES)
 	$(MAKE) --no-print-directory docs
 
-# Run the studies with an outage on Apache Kafka and Cassandra (about an hour; needs root, a JDK and Maven).
+# Run the studies with an outage on Apache Kafka and Cassandra (about 35 minutes; needs root, a JDK and Maven).
 # It skips the rows that docs/reference/studies_real.jsonl has: delete a line to measure it again.
 studies-real: $(VENV)/installed
 	$(BIN)/python benchmarks/trade_offs.py $(STUDIES)

@@ -37,10 +37,29 @@ COMPARISON = """\
 ## The same studies on real servers
 
 `make studies-real` runs each row of the studies with an outage once on Apache Kafka 4.4.0 or Cassandra 5.0.9,
-on one machine (two Xeon cores). Kafka has a separate controller, as the model has. A real node needs seconds
-to start, which lengthens an outage that lasts until it returns. Only runs at a mean load of at most 6 count,
-and a row that is missing here has had no such run. The Java client's figures come from its own requests
-instead of the probes, to one partition or, for a consumer's crash, in the workload `queue`."""
+on one machine (two Xeon cores). Kafka has a separate controller, as the model has. Only runs at a mean load
+of at most 6 count. With Kafka's Java client, a write outage is that of a producer's own requests to one
+partition, and a read outage is the longest wait of a record for a group of three plain consumers."""
+DIFFERENCES = """\
+The model and the real servers agree on which rows lose writes. Where an outage differs by more than both 25 %
+and 2 s, these are the reasons:
+
+- **A real node takes time to start,** which lengthens every outage that lasts until it returns. Cassandra
+  took 11 to 13 s, and Kafka about 4 s.
+- **Kafka notices a killed broker after 7 to 10.1 s.** The session ends 7 to 9 s after the kill, depending on
+  the last heartbeat. The model reacts at once, whereas Kafka checks the sessions every 1.1 s
+  (`QuorumController.maybeFenceStaleBrokerPeriodNs`). Its unclean election came 9.6 s after the kill.
+- **A broker that is stopping still responds to fetches,** as a follower that gets no new records. The bundled
+  client sends no leader epoch, so it stays with that broker until the connection closes. In the model, only a
+  leader serves consumers. The Java consumer has no such outage.
+
+The Java client changes the answer as follows:
+
+- **A leader that is cut off can cost it the whole cut.** If the broker's `REQUEST_TIMED_OUT` arrives before
+  the producer's own timeout, it retries at the same broker, and does not look for a new leader.
+- After a broker is killed, its writes resumed almost 3 s later than those of the bundled client. One run of
+  each cannot separate that from the time that Kafka takes to notice.
+- A consumer's crash costs the same, except that a static member's partitions wait for its JVM to start."""
 
 DEFAULTS = """\
 ## The real defaults
@@ -95,7 +114,7 @@ def render_comparison(measured: dict[str, list[Cell]]) -> str:
                 if any(name in side for side in sides[1:]):
                     texts = [_format_median(side[name]) if name in side else "" for side in sides]
                     table.append([f"`{study}`: {cell.row}", name.removeprefix("longest "), *texts])
-    return format_table(table) if real else "No row has been measured yet."
+    return format_table(table)
 
 
 def _format_median(figure: Figure) -> str:
@@ -117,7 +136,8 @@ def render() -> str:
         parts.append(f"## {title}")
         for matrix in (each for each in matrices if each.system == system):
             parts += render_study(matrix, measured[matrix.name])
-    parts += [COMPARISON, render_comparison(measured), DEFAULTS, *map(render_defaults, SYSTEMS)]
+    parts += [COMPARISON, render_comparison(measured), DIFFERENCES]
+    parts += [DEFAULTS, *map(render_defaults, SYSTEMS)]
     return "\n\n".join(parts)
 
 

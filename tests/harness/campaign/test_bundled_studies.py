@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.harness.campaign.sweep.answer import list_objections
+from chaos_harness.harness.campaign.sweep.figures import LOST
 from chaos_harness.harness.campaign.sweep.matrix import (
     list_bundled_sweep_definitions,
     list_studies,
@@ -61,3 +62,12 @@ def test_without_a_question_the_studies_are_listed():
 def test_bad_input_is_rejected(words, complaint):
     done = invoke("study", *words)
     assert done.exit_code == 2 and complaint in done.stderr
+
+
+@pytest.mark.long
+def test_real_servers_lose_writes_in_the_same_rows():
+    cells = {(study, cell.row): cell for study, row in MANUAL["read_measurements"]().items() for cell in row}
+    runs = [run for run in MANUAL["read_real_runs"]() if LOST in run.figures]
+    real = [run.figures[LOST].is_zero for run in runs]
+    assert real == [cells[run.study, run.row].figures[LOST].is_zero for run in runs]
+    assert set(real) == {True, False}
