@@ -230,7 +230,10 @@ def _list_unprovoked(
         has_stopped_probes = bool(row.get("writes") or row.get("reads"))
         is_own = not has_stopped_probes and own_faults.overlaps(span.start - SETTLING, span.end)
         # A fault's outage can spread to further partitions, as when a whole group joins a rebalance.
-        if is_own or any(each and Spans([span]).subtract(shown[name]).total for name, each in row.items()):
+        rests = (
+            Spans(g.proven for g in each if g.proven).subtract(shown[name]) for name, each in row.items()
+        )
+        if is_own or any(rests):
             yield _describe(span, OWN_FAULT if is_own else "", {name: summarize(row[name]) for name in row})
 
 

@@ -253,8 +253,13 @@ def sign_results(
 def _waive(result: Result) -> Result:
     """Return the result that remains once all its violations are accepted."""
     # Accepting that a client is stuck also accepts that it did not read everything.
-    is_stuck = any(
-        ACCEPT_AS in each.data and get_anomaly_definition(each.name).severity is Severity.STUCK
+    return replace(result, verdict=Verdict.VALID) if has_accepted_hang(result) else restore_doubt(result)
+
+
+def has_accepted_hang(result: Result) -> bool:
+    return any(
+        each.allowed
+        and ACCEPT_AS in each.data
+        and get_anomaly_definition(each.name).severity is Severity.STUCK
         for each in result.anomalies
     )
-    return replace(result, verdict=Verdict.VALID) if is_stuck else restore_doubt(result)

@@ -34,6 +34,7 @@ from ...api.history.history import History
 from ...api.impact import Impact
 from ...api.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.results import (
+    AMBIGUOUS,
     NO_FINAL_READ,
     NOT_READ_BACK,
     Anomaly,
@@ -71,7 +72,7 @@ from .fault_windows import FaultWindow as FaultWindow
 from .fault_windows import count_overlapping_faults, get_fault_index_in_schedule
 from .fault_windows import effective_spans as effective_spans
 from .overload import describe_unproven, doubt_timed_anomalies, list_timed_anomalies
-from .signatures import sign_results
+from .signatures import has_accepted_hang, sign_results
 from .stuck_clients import StuckClient
 from .tested import Tested
 from .unfinished import withdraw_unproven
@@ -208,9 +209,10 @@ class RunResult(msgspec.Struct, kw_only=True):
 
     @property
     def unchecked_because(self) -> str | None:
-        """The reason why the data was not read back or a checker failed, which an `invalid` verdict omits."""
+        """The reason why the data was not read back or fully checked, which an `invalid` verdict omits."""
         reasons: list[str | None] = [each.reason for each in self.problems if each.code in _UNCHECKED]
-        if not self.unread_because:
+        reasons += [each.reason for each in self.results if each.reason_code == AMBIGUOUS]
+        if not (self.unread_because or any(map(has_accepted_hang, self.results))):
             results = (each.otherwise or each for each in self.results)
             reasons += [each.reason for each in results if each.reason_code in (NO_FINAL_READ, NOT_READ_BACK)]
         return next(iter(reasons), None)

@@ -13,6 +13,7 @@ from chaos_harness.harness.campaign.coverage import MIN_RUNS_FOR_COVERAGE, Cover
 from chaos_harness.harness.campaign.decision import Requirements, decide, require_no_recurrence
 from chaos_harness.harness.campaign.limits import Limit
 from chaos_harness.harness.campaign.runs import Finding, sketch_run, summarize_run
+from chaos_harness.harness.run.checking.signatures import ACCEPT_AS
 from chaos_harness.harness.run.checking.verdict import STILL_FAILING, Problem, RunResult
 from chaos_harness.harness.run.stored.outcome import Outcome
 from tests.seeds import examples
@@ -242,3 +243,27 @@ def test_an_expected_anomaly_does_not_hide_an_incomplete_check(name, otherwise, 
         decision = decide([run], required)
         assert decision.verdict is verdict
         assert decision.reason.endswith(": why") == (verdict is UNKNOWN)
+
+
+def accept(name):
+    anomaly = Anomaly(name=name, summary="", ops=(), allowed=True, data={ACCEPT_AS: name})
+    return Result(
+        checker="group", verdict=VALID, anomalies=(anomaly,), otherwise=doubt(reason_code="not-read-back")
+    )
+
+
+@pytest.mark.parametrize(
+    ("other", "verdict"),
+    [
+        (doubt(thin=True, reason_code="ambiguous"), UNKNOWN),
+        (doubt(thin=True), VALID),
+        (accept("lso-stuck"), VALID),
+        (accept("poll-skip"), UNKNOWN),
+    ],
+)
+def test_an_expected_anomaly_beside_the_doubt_of_another_checker(other, verdict):
+    checked = Result(
+        checker="log", verdict=INVALID, anomalies=(Anomaly(name="duplicate", summary="", ops=()),)
+    )
+    run = summarize_run(Outcome(Spec(), RunResult(verdict=INVALID, results=(checked, other)), None))
+    assert decide([run], Requirements(expect=("duplicate",))).verdict is verdict

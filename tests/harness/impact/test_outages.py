@@ -315,3 +315,11 @@ def test_outage_that_spreads_to_another_partition_gets_no_row_of_its_own(end, ro
     impact = measure(probe(respond, units="ab"), build(faults=((10, 10.3),)))
     assert impact.faults[0].writes.longest_s == 10
     assert [row.writes.longest_s for row in impact.unprovoked] == rows
+
+
+def test_writes_and_reads_spread_within_their_own_outages():
+    def stop_until(end):
+        return probe(lambda now, unit: down(10 if unit == "a" else 13, end)(now, unit), units="ab")
+
+    probing = Probing(0, ns(END), stop_until(16).writes, stop_until(20).reads)
+    assert not measure(probing, build(faults=((10, 10.3),))).unprovoked
