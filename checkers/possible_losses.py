@@ -1,4 +1,4 @@
-"""What the checkers of registers share to report a stale read that may be a lost write."""
+"""Reports a stale read of a register that may be a lost write."""
 
 from __future__ import annotations
 
