@@ -84,7 +84,9 @@ class Ledger:
             self.commits.append(Commit(time, effective_ns, offset, event, process, highest))
             highest = max(highest, offset)
         self.handovers = run.list_handovers(group, partition)
-        self.fetches = list_fetches(run, partition, self.get_committed_offset, self.handovers)
+        self.fetches = list_fetches(
+            run, partition, self.get_committed_offset, self.handovers, self._get_last_answer
+        )
 
     def get_last_commit(self, time: int) -> Commit | None:
         index = bisect_right(self.commits, time, key=lambda commit: commit.effective_ns)
@@ -98,13 +100,16 @@ class Ledger:
         """Return True if the coordinator had given a reader an older offset than the committed one, and the
         reader did not contradict it.
         """
-        answers = self._answers.get(start.reader, ())
-        index = bisect_right(answers, start.time, key=lambda answer: answer[0])
-        if not index:
+        if (answer := self._get_last_answer(start.reader, start.time)) is None:
             return False
-        time, offset = answers[index - 1]
+        time, offset = answer
         committed = self.get_committed_offset(time)
         return committed is not None and offset < committed and offset in (-1, start.offset)
+
+    def _get_last_answer(self, reader: str, time: int) -> tuple[int, int] | None:
+        answers = self._answers.get(reader, ())
+        index = bisect_right(answers, time, key=lambda answer: answer[0])
+        return answers[index - 1] if index else None
 
     @cached_property
     def _answers(self) -> dict[str, list[tuple[int, int]]]:

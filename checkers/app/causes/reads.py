@@ -55,8 +55,11 @@ def list_fetches(
     partition: str,
     committed_at: Callable[[int], int | None],
     handovers: Sequence[tuple[int, str]] = (),
+    last_answer: Callable[[str, int], tuple[int, int] | None] = lambda reader, time: None,
 ) -> list[Fetch]:
-    """Return the fetches of a partition in time order. `committed_at` gives the committed offset."""
+    """Return the fetches of a partition in time order. `committed_at` gives the committed offset, and
+    `last_answer` gives the time and the offset of the coordinator's latest response to a reader.
+    """
     activity = run.activity
     assigned = activity.iter_events_of_type(PartitionsAssigned)
     rebalances = sorted(
@@ -107,9 +110,12 @@ def list_fetches(
             ):
                 reason, is_return = "rebalance", own.start.is_return
             reader, position = event.instance or event.client, own.end if own else None
-            start = Start(
-                time, event.first, reason, rebalanced or time, committed, reader, position, is_return
-            )
+            asked = rebalanced or time
+            # A commit can change the offset between the rebalance and the reader's request for it.
+            answered, offset = last_answer(reader, time) or (0, None)
+            if answered > asked and committed != event.first == offset == committed_at(answered):
+                asked, committed = answered, offset
+            start = Start(time, event.first, reason, asked, committed, reader, position, is_return)
         fetch = Fetch(
             time, event.first, event.end, start, event.client, event.committed, event.instance, process
         )

@@ -13,6 +13,7 @@ from chaos_harness.checkers.app.explain.causes import find_root_cause_of_anomaly
 from chaos_harness.checkers.app.explain.context import DiagnosisContext
 
 from chaos_harness.harness.api.client_activity import ClientActivity
+from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.tools.app.comparison import Input, InputAnomaly, Output
 from tests.checkers.app.app_runs import Named, assert_named, observed, possible, run
 from tests.checkers.app.app_scenarios import S, events, traced_events
@@ -539,4 +540,20 @@ def test_a_seek_right_after_an_assignment_belongs_to_it(second: float, name: str
         f"{second} A gets 1-3, 27 A writes 3, 27.1 A writes 4"
     )
     [doubled] = run("1 2 3", "1 2 3 2 3", hit=50, events=traced_events(story)).anomalies
+    assert doubled.advice.candidates[0].name == name
+
+
+@pytest.mark.parametrize(
+    ("second", "offset", "name"), [(19.6, 1, "stale-commit"), (19.4, 3, "stale-position")]
+)
+def test_a_read_is_compared_with_the_offset_that_its_consumer_got(second, offset, name):
+    seen = traced_events(
+        "0 B starts, 4 A gets 0-1, 4.1 A writes 0, 4.2 A commits 1, 10 B deals, 11 B gets 1-3, "
+        "11.1 B writes 1, 11.2 B writes 2, 11.3 B commits 3, 19 A deals, 19.5 A commits 1, "
+        "20 A gets 1-3, 27 A writes 3, 27.1 A writes 4"
+    )
+    fields = {"group": "billing", "client": "sarama", "instance": "app1", "offsets": {"orders/0": offset}}
+    seen.append(NodeEvent(int(second * S), "b1", "client-got-offsets", fields))
+    seen.sort(key=lambda event: event.time)
+    [doubled] = run("1 2 3", "1 2 3 2 3", hit=50, events=seen).anomalies
     assert doubled.advice.candidates[0].name == name
