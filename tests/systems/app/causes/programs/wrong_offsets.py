@@ -47,10 +47,25 @@ class WrongGroup(TransactionalRelay):
 
 
 class StaleCommit(PeriodicRelay):
+    """Suspends its commits during a rebalance, and catches up on them before it reads again."""
+
+    is_rebalancing = False
+
+    async def commit_finished(self):
+        # Such a commit has the old generation, and aiokafka answers its rejection with another rebalance.
+        if not self.is_rebalancing:
+            await super().commit_finished()
+
     async def give_up(self, partitions):
         await self.commit_finished()
+        self.is_rebalancing = True
         if self.advised:
             self.finished.clear()
+
+    async def take_over(self, partition):
+        self.is_rebalancing = False
+        await self.commit_finished()
+        await self.consumer.seek_to_committed(partition)
 
 
 class CommitBackwards(Relay):
