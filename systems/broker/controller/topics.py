@@ -9,6 +9,7 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ....harness.api.probes import PROBE_TOPIC
 from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionChange, PartitionState, Record, Topic, TopicState
 from ..control_plane.topic_config import check_topic_config, is_legal_topic_name
@@ -67,9 +68,8 @@ class Topics:
             factor = int(config.get("replication.factor", 3))
         if count <= 0:
             raise KafkaError(ErrorCode.invalid_partitions, f"{count} partitions")
-        already = sum(len(t.partitions) for t in image.topics.values())
         return _build_initial_partition_states(
-            image, assign_replicas(_list_broker_ids(image), count, factor, already)
+            image, assign_replicas(_list_broker_ids(image), count, factor, _count_partitions(image))
         )
 
     async def _require_committed_topic(self, name: str) -> None:
@@ -116,15 +116,19 @@ class Topics:
                     ErrorCode.invalid_replica_assignment, f"'{wanted.name}' has {factor} replicas"
                 )
         else:
-            already = sum(len(t.partitions) for t in image.topics.values())
             replicas = assign_replicas(
-                _list_broker_ids(image), more, len(topic.partitions[0].replicas), already
+                _list_broker_ids(image), more, len(topic.partitions[0].replicas), _count_partitions(image)
             )
         partitions = _build_initial_partition_states(image, replicas)
         if not validate_only:
             await self._log.wait_for_commit(
                 self._log.append(_partition_records(wanted.name, have, partitions))
             )
+
+
+def _count_partitions(image: MetadataImage) -> int:
+    """Count the partitions, except those of the probes, which must not move the replicas of later topics."""
+    return sum(len(topic.partitions) for name, topic in image.topics.items() if name != PROBE_TOPIC)
 
 
 def assign_replicas(brokers: Sequence[int], count: int, factor: int, already: int) -> list[tuple[int, ...]]:

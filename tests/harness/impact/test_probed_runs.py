@@ -172,3 +172,14 @@ def test_outage_of_a_real_server_agrees_with_the_definition(tmp_path, system, wo
         longest > 1.9
         and impact["writes"]["longest_s"] - 0.02 <= longest <= impact["writes"]["longest_at_most_s"]
     )
+
+
+def test_probes_do_not_move_the_replicas_of_later_topics(tmp_path):
+    def find_targets(interval):
+        options = f"--workload eos --nodes 4 --time-limit 3 --seed 0 --set probe.interval.ms={interval}"
+        selector = "followers(__consumer_offsets/0)"
+        run(tmp_path, options, {"at_ms": 2000, "kind": "pause", "selector": selector, "duration_ms": 100})
+        events = map(json.loads, (tmp_path / "runs/latest/history.jsonl").read_text().splitlines())
+        return next(e["value"]["targets"] for e in events if (e.get("f"), e.get("type")) == ("pause", "ok"))
+
+    assert find_targets(500) == find_targets(0) != []
