@@ -122,6 +122,15 @@ def find_wrong_fetches(
         )
 
 
+def find_lowest_offset(writes: Sequence[Write], operation: Operation) -> int:
+    """Return the lowest offset that an operation can have fetched, given the commits for one partition."""
+    finished = [each for each in writes if _get_deadline(each) < operation.invoke.index]
+    if not finished:
+        return 0
+    latest, end = max(map(_get_start, finished)), get_end_index(operation)
+    return min(each.offset for each in writes if _get_deadline(each) >= latest and _get_start(each) <= end)
+
+
 class _Register:
     def __init__(self, name: str, writes: Sequence[Write], seen: Observations | None) -> None:
         self._seen = seen

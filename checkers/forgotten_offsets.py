@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 
 from ..harness.api.history.ops import Operation
-from .committed_offsets import Fetch, Write, find_wrong_fetches
+from .committed_offsets import Fetch, Write, find_lowest_offset, find_wrong_fetches
 from .log.observations import Observations
 from .violations import Violation
 
@@ -24,7 +24,7 @@ def find_offset_regressions(
     fetches: list[Fetch] = []
     killed: list[Operation] = []
     positions: defaultdict[object, dict[str, int]] = defaultdict(dict)
-    pipelines: defaultdict[object, dict[str, int]] = defaultdict(dict)
+    pipelines: defaultdict[object, set[str]] = defaultdict(set)
     for operation in (each for each in operations if each.f == "sink"):
         extra = {} if operation.completion is None else operation.completion.extra
         if operation.outcome == "info" and "commits" not in extra and "resumed" not in extra:
@@ -32,18 +32,21 @@ def find_offset_regressions(
         for name, offset in extra.get("resumed", ()):
             fetches.append(Fetch(str(name), int(offset), operation, is_position=True))
             positions[_get_consumer(operation)][str(name)] = int(offset)
-            pipelines[operation.invoke.key][str(name)] = 0
+            pipelines[operation.invoke.key].add(str(name))
         for commit in extra.get("commits", ()):
             for name, offset in commit["offsets"]:
                 is_ok = commit["outcome"] == "ok"
                 writes.append(Write(str(name), int(offset), operation, is_ok, may_rewind=True))
                 positions[_get_consumer(operation)][str(name)] = int(offset)
-    # A consumer that has reported no position may have resumed anywhere in the partitions of its pipeline.
-    writes += [
-        Write(name, offset, operation, False, may_rewind=True, is_reported=False)
-        for operation in killed
-        for name, offset in (positions[_get_consumer(operation)] or pipelines[operation.invoke.key]).items()
-    ]
+    # The commits of the consumers with a known position limit where the others can have resumed.
+    for operation in sorted(killed, key=lambda each: not positions[_get_consumer(each)]):
+        starts = positions[_get_consumer(operation)] or {
+            name: find_lowest_offset([each for each in writes if each.partition == name], operation)
+            for name in sorted(pipelines[operation.invoke.key])
+        }
+        writes += [
+            Write(*each, operation, False, may_rewind=True, is_reported=False) for each in starts.items()
+        ]
     return [each.to_violation() for each in find_wrong_fetches(writes, fetches, seen)]
 
 
