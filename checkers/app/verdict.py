@@ -13,7 +13,7 @@ from ...harness.api.checker import CheckContext
 from ...harness.api.client_activity import ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
-from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice
+from ...harness.api.results import NOT_READ_BACK, Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ...harness.tools.app.comparison import (
@@ -79,6 +79,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     found = [each for each in found if each.name not in warm_up.doubted]
     going_on = _explain_partial_read(known)
     stalls = find_stalls(found, known, history, context)
+    may_have_lost = any(each.name in UNCERTAIN for each in found)
     found, behind = _drop_provisional(found, diagnoser, going_on, expected.promise)
     duplicates = review_duplicates(found, diagnoser, config)
     found = duplicates.findings
@@ -115,9 +116,13 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         list_remarks(diagnoser, found, doubted), [each.advice for each in anomalies if each.advice]
     )
     remarks += scattered.remarks
+    # A gate that expects the violation must still learn that losses were not checked.
+    unread = _explain_vanished_outputs(known) or going_on or (behind if may_have_lost else None)
+    doubt = Result(checker="program", verdict=Verdict.UNKNOWN, reason=unread, reason_code=NOT_READ_BACK)
     return Result(
         checker="program",
         verdict=verdict,
+        otherwise=doubt if unread and verdict is Verdict.INVALID else msgspec.UNSET,
         reason=reason,
         anomalies=anomalies,
         measures=_count_inputs_and_outputs(known, found)

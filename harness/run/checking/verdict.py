@@ -62,7 +62,6 @@ from ..recording import (
     NODE_EXITED,
     NOT_REACHED,
     READS_SKIPPED,
-    RECOVER_FAILED,
     RECOVERY_TIMEOUT,
     Phases,
     Problem,
@@ -91,8 +90,7 @@ UNRECOVERED: Final = (RECOVERY_TIMEOUT, STILL_FAILING, UNPROVEN + FAILED_RECOVER
 """The codes of the problem that the cluster did not recover."""
 _CONSEQUENCES: Final = (RECOVERY_TIMEOUT, STILL_FAILING, "final-timeout", "heal-unverified")
 """The codes of the problems that a failure which ended the run explains."""
-_UNCHECKED: Final = ("final-timeout", "replica-unread", "leader-unread", RECOVER_FAILED, "checker-error")
-"""The codes of the problems that leave data unread or unchecked."""
+_NOT_SERVING: Final = (*UNRECOVERED, NODE_EXITED, HEAL_TIMEOUT)
 _LITTLE_ACTIVITY: Final = frozenset(
     {"too-few-operations", "no-fault-scheduled", "no-fault-effective", "no-overlap", "no-failover"}
     | {"request-not-sent", "links-unused", NOT_REACHED}
@@ -209,12 +207,15 @@ class RunResult(msgspec.Struct, kw_only=True):
 
     @property
     def unchecked_because(self) -> str | None:
-        """The reason why the data was not read back or fully checked, which an `invalid` verdict omits."""
-        reasons: list[str | None] = [each.reason for each in self.problems if each.code in _UNCHECKED]
-        reasons += [each.reason for each in self.results if each.reason_code == AMBIGUOUS]
-        if not (self.unread_because or any(map(has_accepted_hang, self.results))):
-            results = (each.otherwise or each for each in self.results)
-            reasons += [each.reason for each in results if each.reason_code in (NO_FINAL_READ, NOT_READ_BACK)]
+        """The reason why the run would be `unknown` without its violations, which an `invalid` verdict omits.
+
+        Too little activity does not count, nor do `is_unrecovered` and `has_ended_early`.
+        """
+        exempt = {*_LITTLE_ACTIVITY, *_NOT_SERVING, *ENDED_EARLY}
+        reasons: list[str | None] = [each.reason for each in self.problems if each.code not in exempt]
+        excused = (NO_FINAL_READ, NOT_READ_BACK) if self.unread_because else ()
+        gaps = filter(None, map(_find_gap, self.results))
+        reasons += [each.reason for each in gaps if each.reason_code not in excused]
         return next(iter(reasons), None)
 
     @property
@@ -227,7 +228,7 @@ class RunResult(msgspec.Struct, kw_only=True):
 
     def may_hide_failure(self, accepted: Sequence[str]) -> bool:
         """Return `is_unrecovered`, unless a proof would only have shown a failure that is accepted."""
-        codes = {*UNRECOVERED, NODE_EXITED, HEAL_TIMEOUT}
+        codes = {*_NOT_SERVING}
         if is_accepted(f"{FAILED_RECOVERY}:{NEVER_HEALTHY}", accepted):
             codes -= {RECOVERY_TIMEOUT, STILL_FAILING}
         return any(problem.code in codes for problem in self.problems)
@@ -241,6 +242,16 @@ class RunResult(msgspec.Struct, kw_only=True):
     def anomalies(self) -> list[Anomaly]:
         """The anomalies that are violations, excluding those that the configuration allows."""
         return [a for r in self.results for a in r.anomalies if not a.allowed]
+
+
+def _find_gap(result: Result) -> Result | None:
+    """Return a checker's doubt if its check is incomplete, and not merely short of activity."""
+    doubt = result.otherwise or result
+    if doubt.verdict is not Verdict.UNKNOWN or (doubt.thin and not doubt.reason_code):
+        return None
+    # An ambiguous case of an anomaly adds nothing to a proven one.
+    is_settled = doubt.reason_code == AMBIGUOUS and result.verdict is Verdict.INVALID
+    return None if is_settled or has_accepted_hang(result) else doubt
 
 
 def compute_verdict(

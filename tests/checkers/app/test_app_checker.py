@@ -465,3 +465,12 @@ def test_a_total_is_explained_only_by_what_it_is_wrong_by(
     [anomaly] = check("123", [f'{{"n": {sum}}}' for sum in said], events=events, config=SUMS).anomalies
     assert anomaly.cause == cause
     assert told in anomaly.summary
+
+
+@pytest.mark.parametrize(
+    "read",
+    [{"settled": "moving"}, {"reached": False}, {"high_watermark": 9}, {"settled": "silent", "done": 2}],
+)
+def test_a_duplicate_does_not_hide_that_losses_were_not_checked(read):
+    assert check("1234", out(1, 2, 2, 4), **read).otherwise.reason_code == "not-read-back"
+    assert not check("1234", out(1, 2, 2, 3, 4)).otherwise

@@ -228,6 +228,10 @@ def test_a_replay_may_be_unknown_only_for_too_little_activity(checked, problem, 
         ("duplicate", doubt(thin=True, reason_code="no-final-read"), None, UNKNOWN),
         ("duplicate", doubt(thin=True, reason_code="not-read-back"), None, UNKNOWN),
         ("duplicate", UNSET, "replica-unread", UNKNOWN),
+        ("duplicate", UNSET, "client-error", UNKNOWN),
+        ("duplicate", UNSET, "no-failover", VALID),
+        ("duplicate", doubt(), None, UNKNOWN),
+        ("duplicate", doubt(thin=True, reason_code="ambiguous"), None, VALID),
         ("duplicate", doubt(thin=True), None, VALID),
         ("lso-stuck", UNSET, "final-timeout", VALID),
     ],
@@ -257,6 +261,7 @@ def accept(name):
     [
         (doubt(thin=True, reason_code="ambiguous"), UNKNOWN),
         (doubt(thin=True), VALID),
+        (doubt(), UNKNOWN),
         (accept("lso-stuck"), VALID),
         (accept("poll-skip"), UNKNOWN),
     ],
@@ -267,3 +272,8 @@ def test_an_expected_anomaly_beside_the_doubt_of_another_checker(other, verdict)
     )
     run = summarize_run(Outcome(Spec(), RunResult(verdict=INVALID, results=(checked, other)), None))
     assert decide([run], Requirements(expect=("duplicate",))).verdict is verdict
+
+
+def test_an_accepted_hang_excuses_only_its_own_checker():
+    results = (accept("producer-stuck"), doubt(thin=True, reason_code="no-final-read"))
+    assert RunResult(verdict=INVALID, results=results).unchecked_because == "why"
