@@ -13,7 +13,7 @@ from ...harness.api.checker import CheckContext
 from ...harness.api.client_activity import ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
-from ...harness.api.results import NOT_READ_BACK, Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice
+from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice, add_violations
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ...harness.tools.app.comparison import (
@@ -52,6 +52,11 @@ from .warm_up import check_warm_up
 MAX_OUTPUTS_SHOWN = 3
 UNCERTAIN = frozenset({LOST, TORN})
 """Anomalies that are certain only once no more output can arrive."""
+OUTPUTS_UNCHECKED = "outputs-unchecked"
+"""The reason code of a check that may have missed a lost or wrong output."""
+REPEATING = (
+    "the application kept repeating outputs for longer than app.patience.ms, so its output never settled"
+)
 
 
 def check_app_history(history: History, context: CheckContext) -> Result:
@@ -79,8 +84,9 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     found = [each for each in found if each.name not in warm_up.doubted]
     going_on = _explain_partial_read(known)
     stalls = find_stalls(found, known, history, context)
-    may_have_lost = any(each.name in UNCERTAIN for each in found)
+    missing = sum(each.name in UNCERTAIN for each in found)
     found, behind = _drop_provisional(found, diagnoser, going_on, expected.promise)
+    may_have_lost = missing > sum(each.name in UNCERTAIN for each in found)
     duplicates = review_duplicates(found, diagnoser, config)
     found = duplicates.findings
     early = {each.name for each in warm_up.failures if not each.allowed}
@@ -94,44 +100,39 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     anomalies = warn_about_state_in_anomalies(anomalies, context.events)
     scattered = check_key_partitions(known, expected, config)
     anomalies += scattered.anomalies
-    reason = None
-    if not any(not anomaly.allowed for anomaly in anomalies):
-        reason = _explain_vanished_outputs(known) if not known.unread else None
-        reason = (
-            reason
-            or _explain_unchecked(known, program, context)
-            or warm_up.reason
-            or unclear
-            or going_on
-            or behind
-            or duplicates.reason
-            or (explain_unanswered_requests(known.sends, history) if is_http_input(config) else None)
-        )
+    doubts = (
+        _explain_vanished_outputs(known) if not known.unread else None,
+        _explain_unchecked(known, program, context),
+        warm_up.reason,
+        unclear,
+        going_on,
+        behind,
+        duplicates.reason,
+        explain_unanswered_requests(known.sends, history) if is_http_input(config) else None,
+    )
+    # If no output is missing, these doubts only announce more duplicates.
+    harmless = () if may_have_lost or known.hidden else (behind, REPEATING)
+    reason = gap = next((each for each in doubts if each and each not in harmless), None)
+    if all(anomaly.allowed for anomaly in anomalies):
+        reason = next(filter(None, doubts), None)
         reason = reason or explain_why_no_fault_reached_app(history, context, _list_app_nodes(context))
         reason = reason or _warn_if_no_redelivery(known, program, history, context, expected.promise)
-    verdict = Verdict.UNKNOWN if reason else Verdict.VALID
-    if any(not anomaly.allowed for anomaly in anomalies):
-        verdict = Verdict.INVALID
     remarks = drop_repeated(
         list_remarks(diagnoser, found, doubted), [each.advice for each in anomalies if each.advice]
     )
     remarks += scattered.remarks
-    # A gate that expects the violation must still learn that losses were not checked.
-    unread = _explain_vanished_outputs(known) or going_on or (behind if may_have_lost else None)
-    doubt = Result(checker="program", verdict=Verdict.UNKNOWN, reason=unread, reason_code=NOT_READ_BACK)
-    return Result(
+    result = Result(
         checker="program",
-        verdict=verdict,
-        otherwise=doubt if unread and verdict is Verdict.INVALID else msgspec.UNSET,
+        verdict=Verdict.UNKNOWN if reason else Verdict.VALID,
         reason=reason,
-        anomalies=anomalies,
+        reason_code=OUTPUTS_UNCHECKED if gap else msgspec.UNSET,
         measures=_count_inputs_and_outputs(known, found)
         | build_contract_measures(known, warm_up, describe_unordered_outputs(known, expected))
         | measure_calm_latency(known, history, context)
         | _build_metrics_and_verdict_notes(known, program, found, context, duplicates.note),
         thin=reason is not None and not going_on and reason not in (warm_up.reason, duplicates.reason),
-        remarks=tuple(remarks) or msgspec.UNSET,
     )
+    return msgspec.structs.replace(add_violations(result, anomalies), remarks=tuple(remarks) or msgspec.UNSET)
 
 
 def _explain_unchecked(known: Observations, program: ClientActivity, context: CheckContext) -> str | None:
@@ -187,10 +188,7 @@ def _explain_partial_read(known: Observations) -> str | None:
             "if their timestamps are older than the retention time, pass --set log.retention.ms=-1"
         )
     if known.settled == "repeating":
-        return (
-            "the application kept repeating outputs for longer than app.patience.ms, "
-            "so its output never settled"
-        )
+        return REPEATING
     if known.settled in ("", "moving"):
         return (
             "the output was not seen to settle (stop changing) before the run ended: "

@@ -344,7 +344,7 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     violated = bool(names & bad)
     settled = found.settled
     reason = found.left_out[0] if found.left_out else get_inconclusive_reason(txns, found, bad, consistency)
-    given_up = consistency in settled.given_up or bool(bad.intersection(found.cut))
+    given_up = consistency in settled.given_up or bool(_list_unsettled(found, bad))
     undecided = found.left_out or (given_up and consistency not in settled.fits)
     standing = (
         describe_ruled_out(names, settled.given_up, str(context.config.get("isolation", "")))
@@ -468,10 +468,15 @@ def get_inconclusive_reason(
         )
     if consistency in settled.fits:
         return None
-    cut = [name for name in found.cut if name in bad]
-    if cut:
+    if cut := _list_unsettled(found, bad):
         return f"{len(cut)} cycle searches exceeded their budget: {', '.join(cut)}"
     return None
+
+
+def _list_unsettled(found: _Analysis, bad: frozenset[str]) -> list[str]:
+    """Return the forbidden anomalies whose search exceeded its budget before it had found a cycle."""
+    proven = {anomaly.name for anomaly in found.anomalies}
+    return [name for name in found.cut if name in bad - proven]
 
 
 def _build_anomalies(

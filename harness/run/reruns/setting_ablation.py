@@ -166,5 +166,5 @@ def _make_key(settings: Mapping[str, Any]) -> str:
 
 def _is_complete(result: RunResult) -> bool:
     """Return True if the run is evidence against the anomalies that it does not show."""
-    has_gap = result.interrupted or result.is_unrecovered or result.unchecked_because
+    has_gap = result.interrupted or result.is_unrecovered or result.unproven or result.unchecked_because
     return result.verdict is not Verdict.UNKNOWN and not has_gap

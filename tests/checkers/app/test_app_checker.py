@@ -469,8 +469,24 @@ def test_a_total_is_explained_only_by_what_it_is_wrong_by(
 
 @pytest.mark.parametrize(
     "read",
-    [{"settled": "moving"}, {"reached": False}, {"high_watermark": 9}, {"settled": "silent", "done": 2}],
+    [
+        {"settled": "moving"},
+        {"reached": False},
+        {"settled": "repeating"},
+        {"high_watermark": 9},
+        {"settled": "silent", "done": 2},
+    ],
 )
 def test_a_duplicate_does_not_hide_that_losses_were_not_checked(read):
-    assert check("1234", out(1, 2, 2, 4), **read).otherwise.reason_code == "not-read-back"
-    assert not check("1234", out(1, 2, 2, 3, 4)).otherwise
+    assert check("1234", out(1, 2, 2, 4), **read).otherwise.reason_code == "outputs-unchecked"
+    assert check("1234", out(1, 2, 4), **read).reason_code == "outputs-unchecked"
+
+
+@pytest.mark.parametrize("read", [{}, {"settled": "repeating"}, {"settled": "silent", "done": 2}])
+def test_further_duplicates_leave_no_doubt_if_no_output_is_missing(read):
+    assert not check("1234", out(1, 2, 2, 3, 4), **read).otherwise
+
+
+def test_a_duplicate_does_not_hide_an_empty_topic():
+    config = CONFIG | {"app.output": "invoices,audit", "app.each": "1+1"}
+    assert "audit" in check("123", out(1, 2, 2, 3), config=config).otherwise.reason

@@ -162,3 +162,11 @@ def test_control_run_with_another_anomaly_needs_its_final_read(problems, monkeyp
     plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
     result = setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result
     assert (result.anomalies[0].weighed is None) == bool(result.unconfirmed) == bool(problems)
+
+
+def test_control_run_with_an_unproven_hang_confirms_nothing(monkeypatch) -> None:
+    control = outcome(msgspec.structs.replace(lost(SIZE), name="duplicate")).result
+    control.unproven = ("consumer-stuck",)
+    monkeypatch.setattr(setting_ablation, "repeat_with_settings", lambda *_: control)
+    plan = resolve_plan(Spec(system="toy-bag", workload="bag"))
+    assert setting_ablation.test_suspected_settings(plan, outcome(lost(SIZE))).result.unconfirmed
