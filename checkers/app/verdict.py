@@ -13,10 +13,20 @@ from ...harness.api.checker import CheckContext
 from ...harness.api.client_activity import ClientActivity
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
-from ...harness.api.results import Anomaly, Blame, Result, TimelineEntry, Verdict, add_advice, add_violations
+from ...harness.api.results import (
+    NOT_READ_BACK,
+    Anomaly,
+    Blame,
+    Result,
+    TimelineEntry,
+    Verdict,
+    add_advice,
+    add_violations,
+)
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ...harness.tools.app.comparison import (
+    DOUBLED,
     LOST,
     PHANTOM,
     TORN,
@@ -110,8 +120,10 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         duplicates.reason,
         explain_unanswered_requests(known.sends, history) if is_http_input(config) else None,
     )
-    # If no output is missing, these doubts only announce more duplicates.
-    harmless = () if may_have_lost or known.hidden else (behind, REPEATING)
+    # If no output is missing, these doubts only announce more of the proven duplicates.
+    has_duplicates = any(each.name == DOUBLED and not each.allowed for each in anomalies)
+    is_whole = not (may_have_lost or known.hidden or known.untold)
+    harmless = (behind, REPEATING, duplicates.reason) if has_duplicates and is_whole else ()
     reason = gap = next((each for each in doubts if each and each not in harmless), None)
     if all(anomaly.allowed for anomaly in anomalies):
         reason = next(filter(None, doubts), None)
@@ -121,11 +133,12 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         list_remarks(diagnoser, found, doubted), [each.advice for each in anomalies if each.advice]
     )
     remarks += scattered.remarks
+    code = NOT_READ_BACK if gap in (going_on, behind) else OUTPUTS_UNCHECKED
     result = Result(
         checker="program",
         verdict=Verdict.UNKNOWN if reason else Verdict.VALID,
         reason=reason,
-        reason_code=OUTPUTS_UNCHECKED if gap else msgspec.UNSET,
+        reason_code=code if gap and known.sends else msgspec.UNSET,
         measures=_count_inputs_and_outputs(known, found)
         | build_contract_measures(known, warm_up, describe_unordered_outputs(known, expected))
         | measure_calm_latency(known, history, context)

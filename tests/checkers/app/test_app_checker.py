@@ -478,13 +478,19 @@ def test_a_total_is_explained_only_by_what_it_is_wrong_by(
     ],
 )
 def test_a_duplicate_does_not_hide_that_losses_were_not_checked(read):
-    assert check("1234", out(1, 2, 2, 4), **read).otherwise.reason_code == "outputs-unchecked"
-    assert check("1234", out(1, 2, 4), **read).reason_code == "outputs-unchecked"
+    assert check("1234", out(1, 2, 2, 4), **read).otherwise.reason_code == "not-read-back"
+    assert check("1234", out(1, 2, 4), **read).reason_code == "not-read-back"
 
 
 @pytest.mark.parametrize("read", [{}, {"settled": "repeating"}, {"settled": "silent", "done": 2}])
 def test_further_duplicates_leave_no_doubt_if_no_output_is_missing(read):
     assert not check("1234", out(1, 2, 2, 3, 4), **read).otherwise
+
+
+def test_another_violation_does_not_excuse_endless_duplicates():
+    config = CONFIG | {"app.promise": "at-least-once"}
+    result = check("1234", out(2, 1, 3, 4, 4), settled="repeating", config=config)
+    assert "kept repeating" in result.otherwise.reason
 
 
 def test_a_duplicate_does_not_hide_an_empty_topic():
