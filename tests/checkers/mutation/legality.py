@@ -285,6 +285,8 @@ def _list_written(operation: Operation) -> list[tuple[Any, Any]]:
     invoke = operation.invoke
     if invoke.f == "txn":
         return [(step[1], step[2]) for step in invoke.value or () if step[0] in ("w", "append")]
+    if invoke.f == "cas":
+        return [(invoke.key, invoke.value[1])]
     return [(invoke.key, invoke.value)] if invoke.f in ("write", "delete", "add", "put", "enqueue") else []
 
 
