@@ -9,6 +9,7 @@ from tests.command_line import invoke
 pytestmark = pytest.mark.long
 AWAY, FAILOVER = 15, 3
 QUORUM = "--system quorum --workload register --set conflict=lww"
+STEADY_GROUP = "--workload group --set group.crash.probability=0 --set group.stall.probability=0"
 
 
 def run(directory, options, fault=""):
@@ -35,7 +36,7 @@ def run(directory, options, fault=""):
         ("--system quorum --workload write-once --profile cassandra", "kill n1", 0, 0),
         (f"{QUORUM} --rate 1", "", 0, 0),
         ("--workload produce --rate 1", "", 0, 0),
-        ("--workload group", "", 0, 0),
+        (STEADY_GROUP, "", 0, 0),
     ],
 )
 def test_outage_follows_from_the_schedule(tmp_path, options, fault, writes, reads):
@@ -43,6 +44,12 @@ def test_outage_follows_from_the_schedule(tmp_path, options, fault, writes, read
     assert impact["writes"]["total_s"] == pytest.approx(writes, abs=1 if writes else 0)
     if reads is not None:
         assert impact["reads"]["total_s"] == pytest.approx(reads, abs=1 if reads else 0)
+
+
+def test_crashes_of_members_stop_the_output_without_a_fault(tmp_path):
+    impact, output = run(tmp_path, "--workload group")
+    assert impact["reads"]["total_s"] > impact["writes"]["total_s"] == 0
+    assert "the workload crashed, stalled or removed a client" in output
 
 
 def test_blocking_read_repair_stops_the_reads(tmp_path):
