@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from .schedule import MESSAGE_KINDS
 from .settings import Scope
 
 if TYPE_CHECKING:
@@ -78,6 +79,11 @@ def is_probe(name: object) -> bool:
 def without_probes(spec: Spec) -> Spec:
     """Turn the probes off unless the user has set them, for runs that only look for bugs."""
     return msgspec.structs.replace(spec, settings={PROBE_INTERVAL.name: 0, **spec.settings})
+
+
+def times_messages(spec: Spec) -> bool:
+    """Return True if a given schedule delays messages by kind. The probes' traffic changes which it hits."""
+    return spec.schedule is not None and MESSAGE_KINDS in spec.schedule.required_capabilities
 
 
 def list_probe_keys(count: int) -> list[str]:

@@ -18,6 +18,7 @@ from ...api.hazards import merge_unshown
 from ...api.history.history import History
 from ...api.impact import Impact
 from ...api.masking import mask_secrets_in_text
+from ...api.probes import PROBE_INTERVAL, times_messages
 from ...api.results import ControlRun
 from ...api.spec import Spec
 from ...api.stated_guarantee import Terms
@@ -105,6 +106,7 @@ def check_and_explain(
     result.terms = terms or msgspec.UNSET
     result.remarks += (*_list_remarks(result, spec, system, config, history), *recording.remarks)
     _suggest_driver_check(result, spec)
+    _warn_about_probes(result, spec, recording)
     _add_unshown_hazards(result, spec, system, checkers)
     if history.operations and spec.workload in registry.list_names("workloads"):
         with _warn_on_error(result):
@@ -191,6 +193,14 @@ def _suggest_driver_check(result: RunResult, spec: Spec) -> None:
         doctor = shlex.join(["chaos", "doctor", "--system", spec.system, "--driver", spec.driver])
         result.remarks += (
             f"the cause may also be the driver or its library: check the driver with `{doctor}`",
+        )
+
+
+def _warn_about_probes(result: RunResult, spec: Spec, recording: Recording) -> None:
+    if recording.probing and recording.probing.is_log and not result.anomalies and times_messages(spec):
+        result.warnings += (
+            "the probes change which messages this schedule delays, which can hide a bug: "
+            f"also try --set {PROBE_INTERVAL.name}=0",
         )
 
 
