@@ -198,7 +198,7 @@ def _suggest_driver_check(result: RunResult, spec: Spec) -> None:
 
 def _warn_about_probes(result: RunResult, spec: Spec, recording: Recording) -> None:
     if recording.probing and recording.probing.is_log and not result.anomalies and times_messages(spec):
-        result.warnings += (
+        result.remarks += (
             "the probes change which messages this schedule delays, which can hide a bug: "
             f"also try --set {PROBE_INTERVAL.name}=0",
         )
