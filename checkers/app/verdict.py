@@ -126,7 +126,6 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     harmless = (behind, REPEATING, duplicates.reason) if has_duplicates and is_whole else ()
     reason = gap = next((each for each in doubts if each and each not in harmless), None)
     if all(anomaly.allowed for anomaly in anomalies):
-        reason = next(filter(None, doubts), None)
         reason = reason or explain_why_no_fault_reached_app(history, context, _list_app_nodes(context))
         reason = reason or _warn_if_no_redelivery(known, program, history, context, expected.promise)
     remarks = drop_repeated(

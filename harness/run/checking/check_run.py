@@ -106,7 +106,7 @@ def check_and_explain(
     result.terms = terms or msgspec.UNSET
     result.remarks += (*_list_remarks(result, spec, system, config, history), *recording.remarks)
     _suggest_driver_check(result, spec)
-    _warn_about_probes(result, spec, recording)
+    _add_probe_remark(result, spec, recording)
     _add_unshown_hazards(result, spec, system, checkers)
     if history.operations and spec.workload in registry.list_names("workloads"):
         with _warn_on_error(result):
@@ -196,7 +196,7 @@ def _suggest_driver_check(result: RunResult, spec: Spec) -> None:
         )
 
 
-def _warn_about_probes(result: RunResult, spec: Spec, recording: Recording) -> None:
+def _add_probe_remark(result: RunResult, spec: Spec, recording: Recording) -> None:
     if recording.probing and recording.probing.is_log and not result.anomalies and times_messages(spec):
         result.remarks += (
             "the probes change which messages this schedule delays, which can hide a bug: "
