@@ -11,7 +11,6 @@ from typing import Any, Literal
 
 import msgspec
 
-from .probes import times_messages, without_probes
 from .schedule import Schedule
 from .spec import Spec, copy_as_base_spec_class
 
@@ -74,10 +73,7 @@ def make_scripted_spec(entry: Entry, system: str, seed: int, *, wrong: bool = Tr
     """Build the specification of a run that uses the bug's hand-written fault schedule, or return None if
     the bug has no such schedule.
     """
-    if entry.directed is None:
-        return None
-    spec = _make_bug_spec(entry, entry.directed, system, seed, wrong)
-    return without_probes(spec) if times_messages(spec) else spec
+    return None if entry.directed is None else _make_bug_spec(entry, entry.directed, system, seed, wrong)
 
 
 def _make_bug_spec(entry: Entry, test: Spec, system: str, seed: int, wrong: bool) -> Spec:

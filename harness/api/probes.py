@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from .schedule import MESSAGE_KINDS
+from .schedule import MESSAGE_KINDS, Schedule
 from .settings import Scope
 
 if TYPE_CHECKING:
@@ -81,9 +81,24 @@ def without_probes(spec: Spec) -> Spec:
     return msgspec.structs.replace(spec, settings={PROBE_INTERVAL.name: 0, **spec.settings})
 
 
-def times_messages(spec: Spec) -> bool:
-    """Return True if a given schedule delays messages by kind. The probes' traffic changes which it hits."""
-    return spec.schedule is not None and MESSAGE_KINDS in spec.schedule.required_capabilities
+def omits_probes(spec: Spec) -> bool:
+    """Return True if a given schedule selects messages by kind, and the user has not set the probes.
+
+    Their traffic would change which messages the schedule hits.
+    """
+    if spec.schedule is None or PROBE_INTERVAL.name in spec.settings:
+        return False
+    return MESSAGE_KINDS in spec.schedule.required_capabilities
+
+
+def pin_schedule(spec: Spec, schedule: Schedule) -> Spec:
+    """Give a resolved specification a schedule for a rerun, which has probes only if the run had them."""
+    pinned = msgspec.structs.replace(spec, schedule=schedule)
+    # A run of a release without probes has no interval.
+    if PROBE_INTERVAL.name not in spec.config or omits_probes(pinned) == omits_probes(spec):
+        return pinned
+    interval = 0 if omits_probes(spec) else spec.config[PROBE_INTERVAL.name]
+    return msgspec.structs.replace(pinned, settings={**spec.settings, PROBE_INTERVAL.name: interval})
 
 
 def list_probe_keys(count: int) -> list[str]:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import click
+import msgspec
 
 from ..api import registry
+from ..api.probes import pin_schedule
 from ..api.spec import Spec
 from ..campaign.ci import corpus, suite
 from ..campaign.ci.results import SuiteTestResult
@@ -49,11 +51,9 @@ def record_failures(
         spec = test.to_run_spec(failed.seed)
         failing = spec if test.explore is None else _read_spec_of_stored_run(failed)
         plan = resolve_plan(failing)
+        drawn = msgspec.structs.replace(plan.spec, settings={**failing.settings, **plan.drawn})
         case = Case(
-            replace_spec_fields(
-                plan.spec, schedule=plan.schedule, nemesis="none", settings={**failing.settings, **plan.drawn}
-            ),
-            count_operations(failed),
+            replace_spec_fields(pin_schedule(drawn, plan.schedule), nemesis="none"), count_operations(failed)
         )
         seconds = SHRINK_S if budget.remaining_seconds is None else min(SHRINK_S, budget.remaining_seconds)
         if seconds <= 0:
@@ -82,5 +82,4 @@ def record_failures(
 
 def _read_spec_of_stored_run(finished: RunLine) -> Spec:
     assert finished.dir is not None
-    folder = Path(finished.dir)
-    return replace_spec_fields(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
+    return replace_spec_fields(store.read_replay_spec(Path(finished.dir)))

@@ -100,7 +100,7 @@ def command(
         warn_about_ineffective_flags("--repeat", "for a crash state, which is the same each time")
         return replay_program(run.resolve(), as_json)
     folder = store.find_run_directory(run).resolve()
-    spec = msgspec.structs.replace(store.read_run_spec(folder), schedule=store.read_fault_schedule(folder))
+    spec = store.read_replay_spec(folder)
     for notice in format_code_notices(spec, to_run=True):
         click.echo(notice, err=True)
     if system is not None:

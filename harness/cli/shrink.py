@@ -12,6 +12,7 @@ from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.formatting import format_count
+from ..api.probes import pin_schedule
 from ..api.results import Result, TimelineEntry
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
@@ -74,11 +75,10 @@ def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) ->
     expand_environment_references(spec.settings, to_run=True)
     found, operations = _read_recorded_findings(folder)
     kept = _choose_anomaly_to_preserve(anomaly, found, run)
-    spec = pin_former_defaults(spec)
+    spec = pin_schedule(pin_former_defaults(spec), store.read_fault_schedule(folder))
     # The client library is a separate field of the spec.
     settings = {k: v for k, v in spec.settings.items() if k != "client"}
-    schedule = store.read_fault_schedule(folder)
-    case = Case(replace_spec_fields(spec, schedule=schedule, nemesis="none", settings=settings), operations)
+    case = Case(replace_spec_fields(spec, nemesis="none", settings=settings), operations)
     case = _add_stored_details(folder, case, kept) or case
     backend = registry.get_backend(spec.backend)
     real = not backend.simulated

@@ -47,9 +47,7 @@ def load_recorded_failure(given: str | Path | Spec, test_file: Path | None) -> t
     try:
         if isinstance(given, Path) or not given.lstrip().startswith("{"):
             folder = store.find_run_directory(Path(given))
-            spec = msgspec.structs.replace(
-                store.read_run_spec(folder), schedule=store.read_fault_schedule(folder), config={}
-            )
+            spec = msgspec.structs.replace(store.read_replay_spec(folder), config={})
             outcome = load_stored_run_outcome(folder)
             return spec, describe_other_build(
                 spec.chaos_version

@@ -18,7 +18,7 @@ from ...api.hazards import merge_unshown
 from ...api.history.history import History
 from ...api.impact import Impact
 from ...api.masking import mask_secrets_in_text
-from ...api.probes import PROBE_INTERVAL, times_messages
+from ...api.probes import PROBE_INTERVAL, omits_probes
 from ...api.results import ControlRun
 from ...api.spec import Spec
 from ...api.stated_guarantee import Terms
@@ -197,10 +197,10 @@ def _suggest_driver_check(result: RunResult, spec: Spec) -> None:
 
 
 def _add_probe_remark(result: RunResult, spec: Spec, recording: Recording) -> None:
-    if recording.probing and recording.probing.is_log and not result.anomalies and times_messages(spec):
+    if recording.probing is None and spec.config.get(PROBE_INTERVAL.name) and omits_probes(spec):
         result.remarks += (
-            "the probes change which messages this schedule delays, which can hide a bug: "
-            f"also try --set {PROBE_INTERVAL.name}=0",
+            "outages were measured without probes, which would change the messages that this schedule "
+            f"delays (--set {PROBE_INTERVAL.name}={PROBE_INTERVAL.default} turns them on)",
         )
 
 

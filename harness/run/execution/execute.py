@@ -28,6 +28,7 @@ from ...api.guarantee import CHECKERS, read_names
 from ...api.history.history import History, HistoryWriter
 from ...api.masking import mask_secrets_in_text
 from ...api.node import NodeEvent
+from ...api.probes import pin_schedule
 from ...api.results import ControlRun, Verdict
 from ...api.scenarios import assign_anomalies_to_scenarios
 from ...api.spec import Spec
@@ -273,7 +274,7 @@ def repeat_with_settings(
     """Run the same seed and faults with other settings, and store nothing. Return None if the settings are
     rejected.
     """
-    spec = msgspec.structs.replace(plan.spec, settings=settings, schedule=plan.schedule)
+    spec = pin_schedule(msgspec.structs.replace(plan.spec, settings=settings), plan.schedule)
     try:
         return execute_and_check_planned_run(
             resolve_plan(spec),

@@ -10,6 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from ...api.anomalies import severity_sort_key
+from ...api.probes import pin_schedule
 from ...api.schedule import Schedule
 from ...api.spec import Spec
 from ..execution.execute import execute_spec
@@ -54,7 +55,7 @@ def find_faults_required_for_failure(plan: Plan, asked: Spec, outcome: Outcome) 
         return any(anomaly.name == name for anomaly in execute_spec(spec, root=None).result.anomalies)
 
     def schedule_reproduces_anomaly(schedule: Schedule) -> bool:
-        return rerun_reproduces_anomaly(msgspec.structs.replace(plan.spec, schedule=schedule))
+        return rerun_reproduces_anomaly(pin_schedule(plan.spec, schedule))
 
     faults = plan.schedule.faults
     needed = without_any = None

@@ -15,6 +15,7 @@ import msgspec
 
 from ...api import registry
 from ...api.errors import UserError
+from ...api.probes import pin_schedule
 from ...api.results import AblationResult, Anomaly, Verdict
 from ...api.versions import parse_series
 from ..checking.verdict import RunResult
@@ -72,7 +73,7 @@ def verify_suspects(outcome: Outcome) -> Outcome:
         return outcome
     try:
         schedule = store.read_fault_schedule(outcome.folder)
-        plan = resolve_plan(msgspec.structs.replace(outcome.spec, schedule=schedule))
+        plan = resolve_plan(pin_schedule(outcome.spec, schedule))
     except UserError:
         # The run's system or one of its settings no longer exists, so keep the stored result.
         return outcome

@@ -37,7 +37,7 @@ from ...api.history.history import History, HistoryWriter, read_history
 from ...api.history.ops import Op
 from ...api.masking import has_registered_secrets, mask_secrets_in_nested_settings, mask_secrets_in_text
 from ...api.node import NodeEvent
-from ...api.probes import Probing
+from ...api.probes import Probing, pin_schedule
 from ...api.registry import get_system_display_name, is_adapter_file_path
 from ...api.schedule import Schedule
 from ...api.spec import Spec
@@ -278,6 +278,11 @@ def find_run_directory(run: Path) -> Path:
 def read_run_spec(folder: Path) -> Spec:
     spec = _read_versioned_json(folder / SPEC, Spec, specs.FORMAT_VERSION)
     return msgspec.structs.replace(spec, system=one_file.find_adapter_file_for_replay(spec.system, folder))
+
+
+def read_replay_spec(folder: Path) -> Spec:
+    """Return the specification that repeats a stored run with its own faults. Raises `UserError`."""
+    return pin_schedule(read_run_spec(folder), read_fault_schedule(folder))
 
 
 def read_fault_schedule(path: Path) -> Schedule:

@@ -15,6 +15,7 @@ from ...api import registry
 from ...api.durations import get_failover_ms
 from ...api.errors import UserError
 from ...api.hit_rate import HitRate
+from ...api.probes import pin_schedule
 from ...api.releases import ModelledRun
 from ...api.results import Blame
 from ...api.schedule import Fault, Schedule
@@ -134,7 +135,7 @@ class Translator:
         plan = self._plan
         if len(recorded.strikes) <= 1 or plan.spec.config[needed_steps.SETTING.name]:
             return recorded, True
-        spec = replace_spec_fields(plan.spec, schedule=plan.schedule, nemesis="none", episodes="")
+        spec = replace_spec_fields(pin_schedule(plan.spec, plan.schedule), nemesis="none", episodes="")
         left_s = self._budget.remaining_seconds
         budget = Budget(None if left_s is None else left_s * REDUCTION_SHARE, REDUCTION_RUNS)
         self._tell("reducing the finding")

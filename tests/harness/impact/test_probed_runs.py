@@ -183,13 +183,3 @@ def test_probes_do_not_move_the_replicas_of_later_topics(tmp_path):
         return next(e["value"]["targets"] for e in events if (e.get("f"), e.get("type")) == ("pause", "ok"))
 
     assert find_targets(500) == find_targets(0) != []
-
-
-@pytest.mark.parametrize(
-    ("kinds", "interval", "warns"),
-    [({"kinds": ["fetch"]}, 500, True), ({"kinds": ["fetch"]}, 0, False), ({}, 500, False)],
-)
-def test_a_schedule_that_times_messages_gets_a_remark(tmp_path, kinds, interval, warns):
-    delay = {"at_ms": 500, "kind": "slow", "selector": "b2", "params": {"latency_ms": 50, **kinds}}
-    result = run(tmp_path, f"--workload produce --time-limit 2 --set probe.interval.ms={interval}", delay)
-    assert any("probe.interval.ms=0" in each for each in result["remarks"]) == warns
