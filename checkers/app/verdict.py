@@ -63,7 +63,7 @@ MAX_OUTPUTS_SHOWN = 3
 UNCERTAIN = frozenset({LOST, TORN})
 """Anomalies that are certain only once no more output can arrive."""
 OUTPUTS_UNCHECKED = "outputs-unchecked"
-"""The reason code of a check that may have missed a lost or wrong output."""
+"""The reason code of a check that may have missed a lost, repeated or wrong output."""
 REPEATING = (
     "the application kept repeating outputs for longer than app.patience.ms, so its output never settled"
 )
@@ -122,7 +122,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     )
     # If no output is missing, these doubts only announce more of the proven duplicates.
     has_duplicates = any(each.name == DOUBLED and not each.allowed for each in anomalies)
-    is_whole = not (may_have_lost or known.hidden or known.untold)
+    is_whole = not (may_have_lost or known.hidden or known.untold or _may_hide_backlog(found, known))
     harmless = (behind, REPEATING, duplicates.reason) if has_duplicates and is_whole else ()
     reason = gap = next((each for each in doubts if each and each not in harmless), None)
     if all(anomaly.allowed for anomaly in anomalies):
@@ -137,6 +137,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         checker="program",
         verdict=Verdict.UNKNOWN if reason else Verdict.VALID,
         reason=reason,
+        # A run without inputs had too little activity, and has missed nothing.
         reason_code=code if gap and known.sends else msgspec.UNSET,
         measures=_count_inputs_and_outputs(known, found)
         | build_contract_measures(known, warm_up, describe_unordered_outputs(known, expected))
@@ -242,11 +243,20 @@ def _drop_provisional(
     any_of_them = ANY in undone or known.totals is not None
     left = f"the application went idle with {len(undone)} of {len(known.inputs)} inputs uncommitted"
     early = [each for each in found if each.name in UNCERTAIN and (each.id in undone or any_of_them)]
-    if early:
+    if early or _may_hide_backlog(found, known):
         return [each for each in found if each not in early], f"{left}: the application is stuck or very slow"
     if promise is DeliveryGuarantee.AT_LEAST_ONCE or undone == {ANY} or is_tail_skipped(diagnoser):
         return found, None
     return found, f"{left}: a consumer that resumes at the committed offset will write their outputs again"
+
+
+def _may_hide_backlog(found: list[InputAnomaly], known: Observations) -> bool:
+    """Return True if an uncommitted input's total is too high, so that it may never have been processed."""
+    if known.totals is None:
+        return False
+    undone = known.uncommitted_input_ids
+    keys = {each.key for each in known.inputs if each.id in undone}
+    return any(each.name == DOUBLED and each.id in keys for each in found)
 
 
 def _warn_if_no_redelivery(

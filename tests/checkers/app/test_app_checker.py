@@ -487,6 +487,25 @@ def test_further_duplicates_leave_no_doubt_if_no_output_is_missing(read):
     assert not check("1234", out(1, 2, 2, 3, 4), **read).otherwise
 
 
+@pytest.mark.parametrize("promise", ["at-least-once", "exactly-once"])
+@pytest.mark.parametrize("done", [2, 3])
+def test_an_inflated_total_does_not_hide_unprocessed_inputs(promise, done):
+    totals = [f'{{"n": {n}}}' for n in (2, 5, 8, 11, 14)]
+    result = check("123", totals, settled="silent", done=done, config=SUMS | {"app.promise": promise})
+    assert [each.name for each in result.anomalies] == ["doubled-output"]
+    assert ("stuck or very slow" in ((result.otherwise or result).reason or "")) == (done < 3)
+
+
+def test_an_exact_total_shows_that_uncommitted_inputs_were_processed():
+    totals, config = [f'{{"n": {n}}}' for n in (2, 5, 9)], SUMS | {"app.promise": "at-least-once"}
+    assert check("123", totals, settled="silent", done=2, config=config).verdict is Verdict.VALID
+
+
+def test_a_run_without_inputs_is_only_thin():
+    result = check("", [])
+    assert result.verdict is Verdict.UNKNOWN and result.thin and not result.reason_code
+
+
 def test_another_violation_does_not_excuse_endless_duplicates():
     config = CONFIG | {"app.promise": "at-least-once"}
     result = check("1234", out(2, 1, 3, 4, 4), settled="repeating", config=config)
