@@ -97,7 +97,7 @@ def pin_schedule(spec: Spec, schedule: Schedule) -> Spec:
     # A run of a release without probes has no interval.
     if PROBE_INTERVAL.name not in spec.config or omits_probes(pinned) == omits_probes(spec):
         return pinned
-    interval = 0 if omits_probes(spec) else spec.config[PROBE_INTERVAL.name]
+    interval = spec.config[PROBE_INTERVAL.name]
     return msgspec.structs.replace(pinned, settings={**spec.settings, PROBE_INTERVAL.name: interval})
 
 

@@ -25,6 +25,10 @@ class GateTest(Test, frozen=True, kw_only=True):
     fail_on_not_shown: bool = False
     """Whether an anomaly that the settings permit fails the test even if no run showed it."""
 
+    @property
+    def needs_outages(self) -> bool:
+        return (self.max_outage, self.max_write_outage, self.max_read_outage) != (None, None, None)
+
     def parse_limits(self) -> list[Limit]:
         """Return the limits. Raises `UserError` for an invalid condition."""
         if self.fail_on_not_shown and self.workload in registry.list_names("front_ends"):

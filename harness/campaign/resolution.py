@@ -12,6 +12,7 @@ import msgspec
 
 from ..api.errors import UserError
 from ..api.front_end import Resolution as Resolution
+from ..api.probes import omits_probes
 from ..run.planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..run.planning.plan import get_pace
 from .definition import Test, parse_test_options, with_merged_fields
@@ -55,6 +56,11 @@ def build_test_from_user_options(
         choices = list(compatible_defaults(test, fields))
         test = msgspec.structs.replace(test, **{field: value for field, value, _ in choices})
         warnings += describe_ineffective_options(test, fields)
+        if isinstance(test, Test) and test.needs_outages and omits_probes(test):
+            warnings.append(
+                "the probes run to measure outages, but change which messages this schedule delays, "
+                "which can hide a bug: also run the schedule without asking for outages"
+            )
         time_factor = 1.0 if "time_limit_ms" in fields or not fields["settings"] else get_pace(test).time
     except UserError as error:
         raise UserError(f"{at}: {error}" if at else str(error)) from None

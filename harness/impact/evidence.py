@@ -35,13 +35,8 @@ def collect_evidence(
     if context.probing is not None:
         evidence = collect_probes(context.probing, has_output=backlog is not None)
     elif context.config.get(PROBE_INTERVAL.name):
-        # The probes cannot use these clients, or would disturb the schedule.
+        # The probes are on, but cannot use these clients.
         evidence = collect_requests(requests, span)
-        if workload.result_topics and backlog is None:
-            # Polls succeed while the output has stopped.
-            why = f"only the probes see the output, and they did not run (see {PROBE_INTERVAL.name})"
-            writes = {name: each for name, each in evidence.backlogs.items() if name != "reads"}
-            evidence = Evidence(span, writes, (), {**evidence.unmeasured, "reads": why})
     else:
         why = f"the probes were off (--set {PROBE_INTERVAL.name}={PROBE_INTERVAL.default} turns them on)"
         evidence = Evidence(span, {}, (), dict.fromkeys(("writes", "reads"), why))

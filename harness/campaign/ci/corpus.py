@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from ...api.errors import UserError
+from ...api.probes import PROBE_INTERVAL
 from ...api.spec import Spec
 from ...files.text import read_json
 from ...run.planning.plan import pin_former_defaults, resolve_plan
@@ -76,6 +77,8 @@ def replay_spec(entry: Entry, today: Spec | None) -> Spec:
         return spec
     settings = dict(spec.settings)
     for key in {**then.settings, **today.settings}:
+        if key == PROBE_INTERVAL.name:
+            continue  # Other probes fix nothing, but can hide the failure.
         if key not in today.settings:
             settings.pop(key, None)
         elif today.settings[key] != then.settings.get(key):

@@ -28,6 +28,7 @@ from ..coverage import required_situations
 from ..definition import AtLeastOne, Test, apply_options_to_test, parse_test_options
 from ..expect import parse_expected_anomalies
 from .answer import validate_answer
+from .figures import TOTALS
 
 FORMAT_VERSION = 1
 SHIPPED = "chaos_harness.harness.campaign.sweep.matrices"
@@ -77,6 +78,11 @@ class Matrix(Test, frozen=True, kw_only=True):
     answer: str | msgspec.UnsetType = msgspec.UNSET
     claims: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """The written answer, and the comparisons that the runs must confirm (see the module `answer`)."""
+
+    @property
+    def needs_outages(self) -> bool:
+        texts = (*(self.measures or ()), *(self.claims or ()), self.answer or "")
+        return any(name in text for name in TOTALS for text in texts)
 
 
 class RunCoordinates(msgspec.Struct, frozen=True, order=True):

@@ -106,7 +106,7 @@ def check_and_explain(
     result.terms = terms or msgspec.UNSET
     result.remarks += (*_list_remarks(result, spec, system, config, history), *recording.remarks)
     _suggest_driver_check(result, spec)
-    _add_probe_remark(result, spec, recording)
+    _add_probe_remark(result, spec)
     _add_unshown_hazards(result, spec, system, checkers)
     if history.operations and spec.workload in registry.list_names("workloads"):
         with _warn_on_error(result):
@@ -196,10 +196,10 @@ def _suggest_driver_check(result: RunResult, spec: Spec) -> None:
         )
 
 
-def _add_probe_remark(result: RunResult, spec: Spec, recording: Recording) -> None:
-    if recording.probing is None and spec.config.get(PROBE_INTERVAL.name) and omits_probes(spec):
+def _add_probe_remark(result: RunResult, spec: Spec) -> None:
+    if spec.config.get(PROBE_INTERVAL.name) == 0 and omits_probes(spec):
         result.remarks += (
-            "outages were measured without probes, which would change the messages that this schedule "
+            "the probes that measure outages were off, because they change which messages this schedule "
             f"delays (--set {PROBE_INTERVAL.name}={PROBE_INTERVAL.default} turns them on)",
         )
 

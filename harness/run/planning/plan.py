@@ -23,6 +23,7 @@ from ...api.failures import validate_signatures
 from ...api.front_end import find_front_end
 from ...api.guarantee import CHECKERS, read_names
 from ...api.log_settings import TOPIC_RETENTION
+from ...api.probes import PROBE_INTERVAL, omits_probes
 from ...api.profiles import merge_profile_with_user_settings
 from ...api.schedule import Schedule
 from ...api.settings import Setting, Value
@@ -133,6 +134,8 @@ def resolve_plan(spec: Spec) -> Plan:
     nemesis, schedule, episodes = _schedule_faults(spec, planner, options.config)
     config = enable_faketime_if_needed(system, schedule.kinds, options.given, options.config)
     config = enable_disk_images_if_needed(system, schedule, options.given, config, spec.backend)
+    if omits_probes(spec):
+        config[PROBE_INTERVAL.name] = 0
     resolved = msgspec.structs.replace(
         spec,
         system=one_file.make_system_path_absolute(spec.system),

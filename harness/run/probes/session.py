@@ -11,7 +11,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
-from ...api.probes import PROBE_INTERVAL, Probing, Wait, omits_probes
+from ...api.probes import PROBE_INTERVAL, Probing, Wait
 from ...api.workload import Test
 from ...impact.outages import MIN_OUTAGE
 from ...impact.spans import SECOND
@@ -38,7 +38,7 @@ class Probe(Protocol):
 
 def create_probes(plan: Plan, test: Test) -> Probes | None:
     """Return the probes of a run, or None if they are off or cannot use the system's clients."""
-    if not test.config.get(PROBE_INTERVAL.name) or omits_probes(plan.spec):
+    if not test.config.get(PROBE_INTERVAL.name):
         return None
     # The probes use the system's own clients, because each client of a driver is a process.
     test = replace(test, system=plan.system)

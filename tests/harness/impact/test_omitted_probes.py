@@ -8,9 +8,11 @@ from msgspec.structs import replace
 from chaos_harness.harness.api.probes import omits_probes, pin_schedule
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.ci import corpus
+from chaos_harness.harness.campaign.sweep.matrix import Matrix
 from chaos_harness.harness.run.execution.execute import execute_spec, repeat_with_settings
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from tests.command_line import invoke
+from tests.command_line import invoke, spawn
 
 INTERVAL = "probe.interval.ms"
 
@@ -33,20 +35,47 @@ def run(spec, root):
 )
 def test_default_depends_on_the_schedule(tmp_path, spec, interval):
     result, history = run(spec, tmp_path)
-    assert any("without probes" in each for each in result.remarks) == (interval == 0)
-    assert result.impact.writes is not None
+    assert any(INTERVAL in each for each in result.remarks) == (interval == 0)
+    assert (result.impact.writes is None) == (interval == 0)
     for given in (0, 500):
         result, other = run(replace(spec, settings={INTERVAL: given}), tmp_path)
         assert (other == history) == (given == interval)
-        assert not any("without probes" in each for each in result.remarks)
+        assert not any(INTERVAL in each for each in result.remarks)
 
 
 @pytest.mark.long
-def test_polls_do_not_count_as_a_pipelines_output(tmp_path):
-    spec = make_spec(workload="eos", kinds=["fetch"])
-    impact = run(spec, tmp_path)[0].impact
-    assert impact.reads is None and impact.has_reads and INTERVAL in impact.unmeasured["reads"]
-    assert run(replace(spec, settings={INTERVAL: 500}), tmp_path)[0].impact.reads is not None
+def test_gate_sees_the_outage_of_one_shard(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    delay = {
+        "at_ms": 100,
+        "kind": "slow",
+        "selector": "n1",
+        "duration_ms": 200,
+        "params": {"kinds": ["store"]},
+    }
+    kill = {"at_ms": 1000, "kind": "kill", "selector": "n1+n2", "duration_ms": 5000}
+    (tmp_path / "faults.json").write_text(json.dumps({"faults": [delay, kill]}))
+    (tmp_path / "chaos.toml").write_text(
+        '[[tests]]\nname = "a"\nsystem = "quorum"\nworkload = "register"\nnodes = 6\n'
+        'time-limit = "9s"\nschedule = "faults.json"\nmax-outage = "3s"\n'
+    )
+    done = spawn("ci")
+    assert "above the limit of 3 s" in done.stdout and "can hide a bug" in done.stderr
+
+
+@pytest.mark.parametrize(("measure", "interval"), [("write outage", 500), ("write latency", 0)])
+def test_study_of_outages_has_probes(measure, interval):
+    schedule = make_spec(kinds=["fetch"]).schedule
+    matrix = Matrix(name="a", nemeses=(), rows=(), schedule=schedule, measures=(measure,))
+    assert resolve_plan(matrix.to_run_spec()).spec.config[INTERVAL] == interval
+
+
+def test_corpus_entry_keeps_its_probes():
+    off = make_spec(kinds=["fetch"])
+    on = replace(off, settings={INTERVAL: 500})
+    for then, today in ((off, on), (on, off)):
+        entry = corpus.Entry(anomaly="lost-write", test="a", summary="", spec=then, asked=then)
+        assert corpus.replay_spec(entry, today) == then
 
 
 @pytest.mark.long
