@@ -56,7 +56,7 @@ def build_test_from_user_options(
         choices = list(compatible_defaults(test, fields))
         test = msgspec.structs.replace(test, **{field: value for field, value, _ in choices})
         warnings += describe_ineffective_options(test, fields)
-        if isinstance(test, Test) and test.needs_outages and omits_probes(test):
+        if test.needs_outages and omits_probes(test):
             warnings.append(
                 "the probes run to measure outages, but change which messages this schedule delays, "
                 "which can hide a bug: also run the schedule without asking for outages"
