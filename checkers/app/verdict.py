@@ -38,6 +38,7 @@ from ...harness.tools.app.endpoints import OutputKind, get_output_kind, get_outp
 from ...harness.tools.app.records import DEFAULT
 from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from ..violations import operation_events
+from .aggregates.backlog import explain_hidden_backlog
 from .aggregates.periods import list_takeovers
 from .causes.diagnosis import POSSIBLE_CAUSES, Diagnoser, Diagnosis
 from .causes.remarks import drop_repeated, is_tail_skipped, list_remarks
@@ -110,19 +111,21 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     anomalies = warn_about_state_in_anomalies(anomalies, context.events)
     scattered = check_key_partitions(known, expected, config)
     anomalies += scattered.anomalies
+    backlog = explain_hidden_backlog(found, known)
     doubts = (
         _explain_vanished_outputs(known) if not known.unread else None,
         _explain_unchecked(known, program, context),
         warm_up.reason,
         unclear,
         going_on,
+        backlog,
         behind,
         duplicates.reason,
         explain_unanswered_requests(known.sends, history) if is_http_input(config) else None,
     )
     # If no output is missing, these doubts only announce more of the proven duplicates.
     has_duplicates = any(each.name == DOUBLED and not each.allowed for each in anomalies)
-    is_whole = not (may_have_lost or known.hidden or known.untold or _may_hide_backlog(found, known))
+    is_whole = not (may_have_lost or known.hidden or known.untold)
     harmless = (behind, REPEATING, duplicates.reason) if has_duplicates and is_whole else ()
     reason = gap = next((each for each in doubts if each and each not in harmless), None)
     if all(anomaly.allowed for anomaly in anomalies):
@@ -132,7 +135,7 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         list_remarks(diagnoser, found, doubted), [each.advice for each in anomalies if each.advice]
     )
     remarks += scattered.remarks
-    code = NOT_READ_BACK if gap in (going_on, behind) else OUTPUTS_UNCHECKED
+    code = NOT_READ_BACK if gap in (going_on, backlog, behind) else OUTPUTS_UNCHECKED
     result = Result(
         checker="program",
         verdict=Verdict.UNKNOWN if reason else Verdict.VALID,
@@ -243,20 +246,11 @@ def _drop_provisional(
     any_of_them = ANY in undone or known.totals is not None
     left = f"the application went idle with {len(undone)} of {len(known.inputs)} inputs uncommitted"
     early = [each for each in found if each.name in UNCERTAIN and (each.id in undone or any_of_them)]
-    if early or _may_hide_backlog(found, known):
+    if early:
         return [each for each in found if each not in early], f"{left}: the application is stuck or very slow"
     if promise is DeliveryGuarantee.AT_LEAST_ONCE or undone == {ANY} or is_tail_skipped(diagnoser):
         return found, None
     return found, f"{left}: a consumer that resumes at the committed offset will write their outputs again"
-
-
-def _may_hide_backlog(found: list[InputAnomaly], known: Observations) -> bool:
-    """Return True if an uncommitted input's total is too high, so that it may never have been processed."""
-    if known.totals is None:
-        return False
-    undone = known.uncommitted_input_ids
-    keys = {each.key for each in known.inputs if each.id in undone}
-    return any(each.name == DOUBLED and each.id in keys for each in found)
 
 
 def _warn_if_no_redelivery(

@@ -58,7 +58,7 @@ def build_test_from_user_options(
         warnings += describe_ineffective_options(test, fields)
         if test.needs_outages and omits_probes(test):
             warnings.append(
-                "the probes run to measure outages, but change which messages this schedule delays, "
+                "the probes run to measure outages, but change which messages this schedule hits, "
                 "which can hide a bug: also run the schedule without asking for outages"
             )
         time_factor = 1.0 if "time_limit_ms" in fields or not fields["settings"] else get_pace(test).time

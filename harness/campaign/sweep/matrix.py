@@ -81,8 +81,7 @@ class Matrix(Test, frozen=True, kw_only=True):
 
     @property
     def needs_outages(self) -> bool:
-        texts = (*(self.measures or ()), *(self.claims or ()), self.answer or "")
-        return any(name in text for name in TOTALS for text in texts)
+        return not {*TOTALS, *TOTALS.values()}.isdisjoint(self.measures or ())
 
 
 class RunCoordinates(msgspec.Struct, frozen=True, order=True):

@@ -200,7 +200,7 @@ def _add_probe_remark(result: RunResult, spec: Spec) -> None:
     if spec.config.get(PROBE_INTERVAL.name) == 0 and omits_probes(spec):
         result.remarks += (
             "the probes that measure outages were off, because they change which messages this schedule "
-            f"delays (--set {PROBE_INTERVAL.name}={PROBE_INTERVAL.default} turns them on)",
+            f"hits (--set {PROBE_INTERVAL.name}={PROBE_INTERVAL.default} turns them on)",
         )
 
 

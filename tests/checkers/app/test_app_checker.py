@@ -31,11 +31,15 @@ def check(
     config: Mapping[str, Any] = CONFIG,
     late: Sequence[str] = (),
     done: int | None = None,
+    early: Sequence[str] = (),
 ) -> Result:
     """Inputs by number, sent at their second; outputs as they stand in the one partition."""
     now = 0
     writer = HistoryWriter(None, lambda: now * S)
     for offset, number in enumerate(inputs):
+        if early and number == inputs[-1]:  # These outputs are seen before the last input is sent.
+            writer.append(0, "invoke", "follow")
+            writer.append(0, "ok", "follow", value=[["invoices/0", *each, "k1"] for each in enumerate(early)])
         now = offset
         sent: dict[str, Any] = {"key": "orders/0", "value": f'{{"id": "chaos-{number}"}}'}
         extra = {"id": f"chaos-{number}", "of": "k1"}
@@ -487,13 +491,19 @@ def test_further_duplicates_leave_no_doubt_if_no_output_is_missing(read):
     assert not check("1234", out(1, 2, 2, 3, 4), **read).otherwise
 
 
+@pytest.mark.parametrize("output", ["invoices", "sqlite:///totals.db?table=totals"])
 @pytest.mark.parametrize("promise", ["at-least-once", "exactly-once"])
-@pytest.mark.parametrize("done", [2, 3])
-def test_an_inflated_total_does_not_hide_unprocessed_inputs(promise, done):
-    totals = [f'{{"n": {n}}}' for n in (2, 5, 8, 11, 14)]
-    result = check("123", totals, settled="silent", done=done, config=SUMS | {"app.promise": promise})
+@pytest.mark.parametrize("done", [2, None])
+@pytest.mark.parametrize("is_stuck", [True, False])
+def test_an_inflated_total_does_not_hide_unprocessed_inputs(output, promise, done, is_stuck):
+    config = SUMS | {"app.promise": promise, "app.output": output, "app.totals": "running"}
+    totals = [f'{{"n": {n}}}' for n in (2, 5, 7, 10, 14)]
+    early, final = totals[:4], totals[: 4 if is_stuck else 5]
+    if output != "invoices":
+        early, final = early[-1:], final[-1:]
+    result = check("123", final, early=early, settled="silent", done=done, config=config)
     assert [each.name for each in result.anomalies] == ["doubled-output"]
-    assert ("stuck or very slow" in ((result.otherwise or result).reason or "")) == (done < 3)
+    assert ("stuck or very slow" in ((result.otherwise or result).reason or "")) == is_stuck
 
 
 def test_an_exact_total_shows_that_uncommitted_inputs_were_processed():

@@ -59,8 +59,8 @@ def test_gate_sees_the_outage_of_one_shard(tmp_path, monkeypatch):
         '[[tests]]\nname = "a"\nsystem = "quorum"\nworkload = "register"\nnodes = 6\n'
         'time-limit = "9s"\nschedule = "faults.json"\nmax-outage = "3s"\n'
     )
-    code, out, err = spawn("ci")
-    assert code == 1 and "above the limit of 3 s" in out and "can hide a bug" in err
+    code, out = spawn("ci")
+    assert code == 1 and "above the limit of 3 s" in out and "can hide a bug" in out
 
 
 @pytest.mark.parametrize(("measure", "interval"), [("write outage", 500), ("write latency", 0)])
