@@ -111,15 +111,15 @@ def check_app_history(history: History, context: CheckContext) -> Result:
     anomalies = warn_about_state_in_anomalies(anomalies, context.events)
     scattered = check_key_partitions(known, expected, config)
     anomalies += scattered.anomalies
-    backlog = explain_hidden_backlog(found, known)
+    backlog = explain_hidden_backlog(found, known, get_output_kind(config))
     doubts = (
         _explain_vanished_outputs(known) if not known.unread else None,
         _explain_unchecked(known, program, context),
         warm_up.reason,
         unclear,
         going_on,
-        backlog,
         behind,
+        backlog,
         duplicates.reason,
         explain_unanswered_requests(known.sends, history) if is_http_input(config) else None,
     )

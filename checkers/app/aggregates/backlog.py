@@ -5,21 +5,27 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ....harness.tools.app.comparison import DOUBLED, InputAnomaly
+from ....harness.tools.app.endpoints import OutputKind
 from ..final_reads import Observations
 
 
-def explain_hidden_backlog(found: Iterable[InputAnomaly], known: Observations) -> str | None:
+def explain_hidden_backlog(
+    found: Iterable[InputAnomaly], known: Observations, kind: OutputKind
+) -> str | None:
     """Return a message if an inflated total was final before an uncommitted input of its key was sent."""
-    if known.totals is None:
+    # HTTP calls have other positions in the final read than when they were first seen.
+    if known.totals is None or kind is OutputKind.CALLS:
         return None
     inflated = {each.id for each in found if each.name == DOUBLED}
     undone = known.sends.keys() if known.done is None else known.uncommitted_input_ids
     pending = set(undone).difference(each.id for each in known.untold)
+    if "fold" in known.contract.functions:
+        pending = {id for id in pending if known.evaluation.amounts.get(id)}  # Others may change nothing.
     sent: dict[str, int] = {}
     for input in known.inputs:
         if (key := str(input.key)) in inflated and input.id in pending:
             sent[key] = max(sent.get(key, 0), known.sends[input.id].start)
-    if not (stopped := sent.keys() - _find_updated_keys(known, sent)):
+    if not (stopped := sent.keys() - _find_updated_keys(known, kind, sent)):
         return None
     return (
         f"the total of key {min(stopped)} is too high, but its last input did not change it: "
@@ -27,10 +33,10 @@ def explain_hidden_backlog(found: Iterable[InputAnomaly], known: Observations) -
     )
 
 
-def _find_updated_keys(known: Observations, since: dict[str, int]) -> set[str]:
+def _find_updated_keys(known: Observations, kind: OutputKind, since: dict[str, int]) -> set[str]:
     """Return the keys with a final output that had not been seen by the key's time in `since`."""
     final = [total for total in known.totals or () if total.key in since]
-    if known.is_in_kafka:
+    if kind in (OutputKind.TOPICS, OutputKind.FILES):
         seen = {
             (str(place), int(offset)): follow.end or 0
             for follow in reversed(known.followed)

@@ -38,8 +38,9 @@ def check(
     writer = HistoryWriter(None, lambda: now * S)
     for offset, number in enumerate(inputs):
         if early and number == inputs[-1]:  # These outputs are seen before the last input is sent.
-            writer.append(0, "invoke", "follow")
-            writer.append(0, "ok", "follow", value=[["invoices/0", *each, "k1"] for each in enumerate(early)])
+            for each in enumerate(early):
+                writer.append(0, "invoke", "follow")
+                writer.append(0, "ok", "follow", value=[["invoices/0", *each, "k1"]])
         now = offset
         sent: dict[str, Any] = {"key": "orders/0", "value": f'{{"id": "chaos-{number}"}}'}
         extra = {"id": f"chaos-{number}", "of": "k1"}
@@ -491,7 +492,7 @@ def test_further_duplicates_leave_no_doubt_if_no_output_is_missing(read):
     assert not check("1234", out(1, 2, 2, 3, 4), **read).otherwise
 
 
-@pytest.mark.parametrize("output", ["invoices", "sqlite:///totals.db?table=totals"])
+@pytest.mark.parametrize("output", ["invoices", "file:", "sqlite:SELECT * FROM totals"])
 @pytest.mark.parametrize("promise", ["at-least-once", "exactly-once"])
 @pytest.mark.parametrize("done", [2, None])
 @pytest.mark.parametrize("is_stuck", [True, False])
@@ -499,7 +500,7 @@ def test_an_inflated_total_does_not_hide_unprocessed_inputs(output, promise, don
     config = SUMS | {"app.promise": promise, "app.output": output, "app.totals": "running"}
     totals = [f'{{"n": {n}}}' for n in (2, 5, 7, 10, 14)]
     early, final = totals[:4], totals[: 4 if is_stuck else 5]
-    if output != "invoices":
+    if output.startswith("sqlite"):
         early, final = early[-1:], final[-1:]
     result = check("123", final, early=early, settled="silent", done=done, config=config)
     assert [each.name for each in result.anomalies] == ["doubled-output"]
