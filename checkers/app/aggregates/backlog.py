@@ -13,14 +13,14 @@ def explain_hidden_backlog(
     found: Iterable[InputAnomaly], known: Observations, kind: OutputKind
 ) -> str | None:
     """Return a message if an inflated total was final before an uncommitted input of its key was sent."""
-    # HTTP calls have other positions in the final read than when they were first seen.
-    if known.totals is None or kind is OutputKind.CALLS:
+    if known.totals is None or "fold" in known.contract.functions:
+        return None  # An input of a fold may rightly change nothing.
+    if kind in (OutputKind.FILES, OutputKind.CALLS):
+        # A line can be rewritten and a call superseded, so the history does not show when a total was final.
         return None
     inflated = {each.id for each in found if each.name == DOUBLED}
     undone = known.sends.keys() if known.done is None else known.uncommitted_input_ids
     pending = set(undone).difference(each.id for each in known.untold)
-    if "fold" in known.contract.functions:
-        pending = {id for id in pending if known.evaluation.amounts.get(id)}  # Others may change nothing.
     sent: dict[str, int] = {}
     for input in known.inputs:
         if (key := str(input.key)) in inflated and input.id in pending:
@@ -36,7 +36,7 @@ def explain_hidden_backlog(
 def _find_updated_keys(known: Observations, kind: OutputKind, since: dict[str, int]) -> set[str]:
     """Return the keys with a final output that had not been seen by the key's time in `since`."""
     final = [total for total in known.totals or () if total.key in since]
-    if kind in (OutputKind.TOPICS, OutputKind.FILES):
+    if kind is OutputKind.TOPICS:
         seen = {
             (str(place), int(offset)): follow.end or 0
             for follow in reversed(known.followed)

@@ -492,7 +492,7 @@ def test_further_duplicates_leave_no_doubt_if_no_output_is_missing(read):
     assert not check("1234", out(1, 2, 2, 3, 4), **read).otherwise
 
 
-@pytest.mark.parametrize("output", ["invoices", "file:", "sqlite:SELECT * FROM totals"])
+@pytest.mark.parametrize("output", ["invoices", "sqlite:SELECT * FROM totals"])
 @pytest.mark.parametrize("promise", ["at-least-once", "exactly-once"])
 @pytest.mark.parametrize("done", [2, None])
 @pytest.mark.parametrize("is_stuck", [True, False])

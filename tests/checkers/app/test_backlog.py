@@ -1,4 +1,4 @@
-"""An input of a fold must change an inflated total only if it is known to add something."""
+"""An inflated total that seems unchanged is no sign of a hang in a fold, a file or HTTP calls."""
 
 from types import SimpleNamespace
 
@@ -11,15 +11,17 @@ from chaos_harness.harness.tools.app.comparison import DOUBLED, Input, InputAnom
 from chaos_harness.harness.tools.app.endpoints import OutputKind
 
 
-@pytest.mark.parametrize(("amounts", "is_doubted"), [({"a": 1}, True), ({"a": 0}, False), ({}, False)])
-def test_unchanged_fold(amounts, is_doubted):
+@pytest.mark.parametrize(
+    ("functions", "kind", "is_doubted"),
+    [((), "topics", True), (("fold",), "topics", False), ((), "file", False), ((), "http", False)],
+)
+def test_unchanged_total(functions, kind, is_doubted):
     known = Observations(
         inputs=[Input("a", "k", "orders/0", 0)],
         sends={"a": SimpleNamespace(start=2)},
         totals=[Total("k", 5, "totals/0", 0)],
         followed=[SimpleNamespace(end=1, value=[["totals/0", 0, "5", "k"]])],
-        contract=SimpleNamespace(functions=("fold",)),
-        evaluation=SimpleNamespace(amounts=amounts),
+        contract=SimpleNamespace(functions=functions),
     )
     found = [InputAnomaly(DOUBLED, "k", "", None)]
-    assert bool(explain_hidden_backlog(found, known, OutputKind.TOPICS)) == is_doubted
+    assert bool(explain_hidden_backlog(found, known, OutputKind(kind))) == is_doubted
