@@ -159,11 +159,23 @@ class Legality:
 
     def _explain_revision(self, mutant: Mutant) -> str | None:
         watches = (o for o in self.operations if o.f.endswith("watch") and o.outcome == "ok")
-        return (
-            None
-            if any(mutant.observation.value == change[0] for o in watches for change in o.completion.value)
-            else UNOBSERVED
+        write = mutant.observation.operation
+        received = {change[0] for o in watches for change in o.completion.value}
+        if mutant.observation.value not in received:
+            return UNOBSERVED
+        # Deletions have no value, so one with an unknown outcome may have caused the received change.
+        has_twin = any(
+            o.f == write.f == "delete" and o.outcome == "info" for o in self.updates[write.invoke.key]
         )
+        if not has_twin:
+            return None
+        is_disordered = any(
+            (precedes(o, write) and revision >= mutant.value)
+            or (precedes(write, o) and revision <= mutant.value)
+            for o in self.operations
+            if o.outcome == "ok" and (revision := o.completion.extra.get("revision"))
+        )
+        return None if is_disordered else CONCURRENT
 
     def _explain_progress(self, mutant: Mutant) -> str | None:
         watch = mutant.observation.operation

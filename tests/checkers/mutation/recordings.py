@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import selectors
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -122,13 +123,32 @@ def _make_schedule(servers: str, clients: str) -> Schedule:
     )
 
 
+class _TickingSelector(selectors.SelectSelector):
+    """Advances a virtual clock with each turn of the loop, because the runner polls and is never idle."""
+
+    now_s = 0.0
+
+    def select(self, timeout=None):
+        self.now_s += timeout or 1e-4
+        return []
+
+
+def _make_ticking_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.SelectorEventLoop(selector := _TickingSelector())
+    loop.time = lambda: selector.now_s
+    return loop
+
+
 def _record_in_memory(name: str, seed: int) -> Recording:
     rng = random.Random(seed)
     make_server, settings = IN_MEMORY[name]
     server = make_server(rng)
     runner = SmallRunner(registry.load("workloads", name), server, rng, **settings)
     server.now_ms = lambda: runner.now_ms
-    # The watch workload waits with timeouts of the event loop, so it keeps the real clock.
-    with mock.patch("asyncio.sleep", asyncio.sleep if name == "watch" else runner.sleep):
-        history = asyncio.run(runner.run(300))
+    # The watch workload waits with timeouts of the event loop, so it keeps the loop's clock.
+    with (
+        mock.patch("asyncio.sleep", asyncio.sleep if name == "watch" else runner.sleep),
+        asyncio.Runner(loop_factory=_make_ticking_loop) as loop,
+    ):
+        history = loop.run(runner.run(300))
     return Recording(name, "", dict(runner.test.config), history.ops)

@@ -98,3 +98,7 @@ def test_a_few_mutants_are_detected(workload: str) -> None:
 def test_all_mutants_are_detected(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(EXAMPLES)
     assert find_survivors(workload, runs=3, count=200) == []
+
+
+def test_recording_of_watches_is_repeatable() -> None:
+    assert record("watch", 0) == record("watch", 0)
