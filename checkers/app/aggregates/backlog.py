@@ -13,7 +13,9 @@ def explain_hidden_backlog(
     found: Iterable[InputAnomaly], known: Observations, kind: OutputKind
 ) -> str | None:
     """Return a message if an inflated total was final before an uncommitted input of its key was sent."""
-    if known.totals is None or "fold" in known.contract.functions:
+    if known.totals is None:
+        return None
+    if "fold" in known.contract.functions:
         return None  # An input of a fold may rightly change nothing.
     if kind in (OutputKind.FILES, OutputKind.CALLS):
         # A line can be rewritten and a call superseded, so the history does not show when a total was final.

@@ -13,7 +13,13 @@ from chaos_harness.harness.tools.app.endpoints import OutputKind
 
 @pytest.mark.parametrize(
     ("functions", "kind", "is_doubted"),
-    [((), "topics", True), (("fold",), "topics", False), ((), "file", False), ((), "http", False)],
+    [
+        ((), "topics", True),
+        ((), "sqlite", True),
+        (("fold",), "topics", False),
+        ((), "file", False),
+        ((), "http", False),
+    ],
 )
 def test_unchanged_total(functions, kind, is_doubted):
     known = Observations(
@@ -21,6 +27,7 @@ def test_unchanged_total(functions, kind, is_doubted):
         sends={"a": SimpleNamespace(start=2)},
         totals=[Total("k", 5, "totals/0", 0)],
         followed=[SimpleNamespace(end=1, value=[["totals/0", 0, "5", "k"]])],
+        said=lambda _: [Total("k", 5, "totals/0", 0)],
         contract=SimpleNamespace(functions=functions),
     )
     found = [InputAnomaly(DOUBLED, "k", "", None)]
