@@ -335,7 +335,9 @@ class FaultKind:
     def get_required_capabilities(self, params: Mapping[str, Any]) -> frozenset[str]:
         """Return the backend capabilities required for a fault with these parameters."""
         own = frozenset({self.name}) if self.needs is None else self.needs
-        return own | {MESSAGE_KINDS} if self.get_param_values(params, "message kinds") else own
+        # The parameters may not have been validated yet.
+        has_kinds = any(p.holds == "message kinds" and params.get(p.name) for p in self.parameters)
+        return own | {MESSAGE_KINDS} if has_kinds else own
 
     def check(self, params: Mapping[str, Any]) -> None:
         """Validate a fault's parameters. Raises `UserError` for an unknown, missing or invalid parameter."""

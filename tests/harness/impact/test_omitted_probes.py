@@ -5,10 +5,12 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.probes import omits_probes, pin_schedule
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import corpus
+from chaos_harness.harness.campaign.conditions import GateTest
 from chaos_harness.harness.campaign.sweep.matrix import Matrix
 from chaos_harness.harness.run.execution.execute import execute_spec, repeat_with_settings
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -68,6 +70,12 @@ def test_study_of_outages_has_probes(measure, interval):
     schedule = make_spec(kinds=["fetch"]).schedule
     matrix = Matrix(name="a", nemeses=(), rows=(), schedule=schedule, measures=(measure,))
     assert resolve_plan(matrix.to_run_spec()).spec.config[INTERVAL] == interval
+
+
+def test_malformed_kinds_are_a_usage_error():
+    gate = GateTest(schedule=make_spec(kinds=7).schedule, max_outage=3)
+    with pytest.raises(UserError, match="kinds"):
+        resolve_plan(gate.to_run_spec())
 
 
 def test_corpus_entry_keeps_its_probes():
