@@ -16,8 +16,9 @@ def list_outages(work, begin, end, tick=1):
     for unit in {unit for unit, _, _ in work}:
         own = [(start, math.inf if done is None else done) for name, start, done in work if name == unit]
         is_waiting = dict.fromkeys(range(begin // tick, end // tick), False)
-        for start, _ in own:
-            until = min(end, *(done for later, done in own if later >= start))
+        for index, (start, _) in enumerate(own):
+            # The inputs of a batch start together, in the order of the list.
+            until = min(end, *(done for n, (later, done) in enumerate(own) if (later, n) >= (start, index)))
             is_waiting.update(dict.fromkeys(range(max(begin, start) // tick, until // tick), True))
         completions = {done // tick for _, done in own if done < end}
         length = 0

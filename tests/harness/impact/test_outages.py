@@ -40,6 +40,12 @@ def to_waits(work):
     return [Wait(unit, start * MS, done if done is None else done * MS) for unit, start, done in work]
 
 
+@pytest.mark.parametrize(("dones", "longest_s"), [((100, None), 7.9), ((None, 100), 0)])
+def test_a_batch_waits_for_its_last_input(dones, longest_s):
+    waits = to_waits(("a", 0, done) for done in dones)
+    assert summarize(find_gaps(Backlog(waits, Span(0, 8000 * MS), is_output=True))).longest_s == longest_s
+
+
 @examples(400)
 @given(generated_work, st.booleans())
 def test_outage_agrees_with_its_definition(work, is_output):
