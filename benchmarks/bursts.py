@@ -22,7 +22,7 @@ from typing import Any
 import msgspec
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_run_spec_with_random_faults
+from chaos_harness.harness.api.bugs.catalogue import make_run_spec_with_random_faults
 from chaos_harness.harness.api.results import Blame
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.definition import Test

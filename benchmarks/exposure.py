@@ -20,7 +20,7 @@ from pathlib import Path
 from bursts import BUNDLED, BY_DESIGN, Journal, list_workloads
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_run_spec_with_random_faults
+from chaos_harness.harness.api.bugs.catalogue import make_run_spec_with_random_faults
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
 from chaos_harness.harness.run.reruns.determinism import HASH_SEED

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import Entry, make_run_spec_with_random_faults
+from chaos_harness.harness.api.bugs.catalogue import Entry, make_run_spec_with_random_faults
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Engine
 from chaos_harness.harness.campaign.journal import Journal

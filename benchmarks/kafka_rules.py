@@ -24,7 +24,7 @@ import msgspec
 from kafka_timeline import Step, match_steps, read_timeline
 from msgspec.structs import replace
 
-from chaos_harness.harness.api.catalogue import Entry, make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import Entry, make_scripted_spec
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.fault_kind import STEP
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule

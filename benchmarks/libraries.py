@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from chaos_harness.harness.api.published_bugs import Side
+from chaos_harness.harness.api.bugs.published_bugs import Side
 from chaos_harness.harness.campaign.published_bugs.packages import build_environment, install_libraries
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "examples" / "drivers" / "libraries"

@@ -29,7 +29,7 @@ from pathlib import Path
 import msgspec
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import make_scripted_spec
 from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget

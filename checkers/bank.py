@@ -26,12 +26,12 @@ import numpy as np
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext
 from ..harness.api.errors import UserError
-from ..harness.api.formatting import format_count
 from ..harness.api.history.columns import FAIL, OK
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.tables import TableHistory
 from ..harness.api.results import Result
+from ..harness.api.text.formatting import format_count
 from .sums import Exact, measure_tolerance, parse_exact, to_plain
 from .tables.bank import sum_balances
 from .tables.checker import TableChecker

@@ -27,11 +27,11 @@ import numpy as np
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
 from ..harness.api.errors import UserError
-from ..harness.api.formatting import format_count
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
+from ..harness.api.text.formatting import format_count
 from .violations import (
     Violation,
     deduplicate_operations,

@@ -23,11 +23,11 @@ from typing import NamedTuple
 
 from ..harness.api.anomalies import Cause, get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
-from ..harness.api.formatting import format_duration
+from ..harness.api.diagnosis.wall_time import NS_PER_MS, Absence, WallTime, find_absences
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result, TimelineEntry
-from ..harness.api.wall_time import NS_PER_MS, Absence, WallTime, find_absences
+from ..harness.api.text.formatting import format_duration
 from .log.operations import OPERATIONS
 from .log.retention import Removal, Retention
 from .violations import (

@@ -14,11 +14,11 @@ from typing import Any
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
-from ..harness.api.formatting import MAX_VALUE_LENGTH, format_count
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.history.pairs import make_hashable
 from ..harness.api.results import Result
+from ..harness.api.text.formatting import MAX_VALUE_LENGTH, format_count
 from .violations import (
     Violation,
     build_step,

@@ -8,13 +8,13 @@ from typing import Any
 import msgspec
 
 from ..harness.api.anomalies import Cause, get_anomaly_definition
-from ..harness.api.blame import assign_blame_to_anomalies
 from ..harness.api.checker import CheckContext
-from ..harness.api.formatting import format_percentage
+from ..harness.api.diagnosis.blame import assign_blame_to_anomalies
+from ..harness.api.diagnosis.symptoms import RULED_OUT, SECONDARY, drop_symptoms
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
 from ..harness.api.results import Anomaly
-from ..harness.api.symptoms import RULED_OUT, SECONDARY, drop_symptoms
+from ..harness.api.text.formatting import format_percentage
 from ..harness.histories.analysis.fault_intervals import Outage
 from ..harness.histories.analysis.timeline import (
     RankedEntry,

@@ -19,11 +19,11 @@ from collections.abc import Mapping
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
-from ..harness.api.formatting import format_seconds
-from ..harness.api.grace_periods import SLACK_MS, GracePeriods
+from ..harness.api.config.grace_periods import SLACK_MS, GracePeriods
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation
 from ..harness.api.results import Result
+from ..harness.api.text.formatting import format_seconds
 from ..harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from .violations import Violation, deduplicate_operations, result_from_violations
 

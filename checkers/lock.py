@@ -26,12 +26,12 @@ import msgspec
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
-from ..harness.api.formatting import format_count, format_seconds, join_names_as_english_list
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation, Process
 from ..harness.api.history.successors import SUCCESSOR_OF, get_original_process_id
 from ..harness.api.results import Result
 from ..harness.api.settings import Scope
+from ..harness.api.text.formatting import format_count, format_seconds, join_names_as_english_list
 from ..harness.histories.analysis.fencing import extract_fencing_token
 from ..harness.histories.normalize.conventions import LOCKING, reject_ambiguous_locks
 from ..harness.histories.normalize.rejections import check_lock_rejections

@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from ..harness.api.checker import CheckContext
-from ..harness.api.formatting import format_seconds
-from ..harness.api.grace_periods import GracePeriods
+from ..harness.api.config.grace_periods import GracePeriods
 from ..harness.api.history.ops import Operation
+from ..harness.api.text.formatting import format_seconds
 from ..harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from .log.observations import Observations
 from .violations import Violation, deduplicate_operations

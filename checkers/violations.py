@@ -11,9 +11,8 @@ import msgspec
 
 from ..harness.api.anomalies import Cause
 from ..harness.api.checker import CheckContext
+from ..harness.api.diagnosis.symptoms import RULED_OUT, SECONDARY
 from ..harness.api.errors import UserError
-from ..harness.api.formatting import format_seconds, join_names_as_english_list
-from ..harness.api.formatting import format_value as in_quotes
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op, Operation
 from ..harness.api.history.pairs import make_hashable, restore_from_hashable
@@ -28,7 +27,8 @@ from ..harness.api.results import (
     Verdict,
     add_violations,
 )
-from ..harness.api.symptoms import RULED_OUT, SECONDARY
+from ..harness.api.text.formatting import format_seconds, join_names_as_english_list
+from ..harness.api.text.formatting import format_value as in_quotes
 from ..harness.histories.analysis.fault_intervals import find_fault_intervals
 from ..harness.histories.analysis.timeline import RankedEntry, mark_violation
 from .findings import AnomalyInstance, Explanation, Missing, group_findings_into_anomalies
@@ -38,7 +38,8 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True):
     """One proven instance of an anomaly.
 
     `operations` are the operations that contradict each other, and `sentence` describes them without a full
-    stop. `cause` is set only if the cause is proven too. `harness.api.symptoms` explains `is_secondary`.
+    stop. `cause` is set only if the cause is proven too. `harness.api.diagnosis.symptoms` explains
+    `is_secondary`.
     """
 
     name: str

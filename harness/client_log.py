@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from pathlib import Path
 
-from .api.masking import mask_registered_secrets
+from .api.text.masking import mask_registered_secrets
 
 NAME = "clients.log"
 LIMIT_BYTES = 8 << 20

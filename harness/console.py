@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TextIO
 
-from .api.masking import mask_registered_secrets
+from .api.text.masking import mask_registered_secrets
 from .client_log import CURRENT_HOST, HARNESS_HOST, LIMIT_BYTES, NAME
 
 TAIL_BYTES = 8_192

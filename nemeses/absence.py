@@ -33,9 +33,9 @@ from ..harness.api.expiry import (
     WITHIN,
     Expiry,
 )
-from ..harness.api.formatting import format_duration
 from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Condition, Fault, Schedule
+from ..harness.api.text.formatting import format_duration
 from ..harness.api.topology import Topology
 from .aim import Aim
 from .rhythm import allowed_time_range, get_duration_of_fault_group_ms

@@ -10,7 +10,7 @@ import random
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
-from ..harness.api.disk_settings import CORRUPTION_FILES
+from ..harness.api.config.disk_settings import CORRUPTION_FILES
 from ..harness.api.durations import Range
 from ..harness.api.errors import UserError
 from ..harness.api.nemesis import Nemesis

@@ -10,8 +10,8 @@ import random
 from collections.abc import Mapping
 from typing import Any
 
-from ..harness.api.disk_faults import draw_crash_point, draw_error_point
 from ..harness.api.durations import Range
+from ..harness.api.injection.disk_faults import draw_crash_point, draw_error_point
 from ..harness.api.nemesis import Nemesis
 from ..harness.api.permitted_anomalies import Strain
 from ..harness.api.schedule import Condition, Fault, Schedule

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..harness.api.durations import Range
-from ..harness.api.error_response import ERROR_RESPONSE
+from ..harness.api.injection.error_response import ERROR_RESPONSE
 from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology

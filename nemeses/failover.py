@@ -14,9 +14,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from ..harness.api.config.nemesis_settings import FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.nemesis_settings import FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ..harness.api.schedule import BEFORE_CRASH, PROMOTE, Condition, Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim

@@ -8,8 +8,8 @@ from typing import Any
 
 from ..harness.api.durations import Range
 from ..harness.api.errors import UserError
+from ..harness.api.injection.request_delay import LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
 from ..harness.api.nemesis import Nemesis
-from ..harness.api.request_delay import LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
 from .aim import Aim

@@ -17,9 +17,7 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.durations import Range
-from ..harness.api.nemesis import Nemesis
-from ..harness.api.nemesis_settings import (
+from ..harness.api.config.nemesis_settings import (
     AT_DATA,
     FAILOVER,
     FAILOVER_REQUIRED,
@@ -27,6 +25,8 @@ from ..harness.api.nemesis_settings import (
     FAILOVER_TRIAL,
     FLAPPING,
 )
+from ..harness.api.durations import Range
+from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import RELAY, Topology
 from .aim import Aim, Script

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..harness.api.advice import Advice, Step
-from ..harness.api.formatting import join_names_as_english_list
+from ..harness.api.text.formatting import join_names_as_english_list
 from .markdown import escape_markdown, format_code_block
 
 if TYPE_CHECKING:

@@ -7,10 +7,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ..harness.api.formatting import join_names_as_english_list
+from ..harness.api.config.stated_guarantee import UNSTATED
 from ..harness.api.results import TOLERANCE_EXCEEDED
 from ..harness.api.settings import format_setting_value
-from ..harness.api.stated_guarantee import UNSTATED
+from ..harness.api.text.formatting import join_names_as_english_list
 
 MEANINGS = {
     "server": "the servers violated their guarantee",

@@ -12,11 +12,11 @@ import msgspec
 
 from ..harness.api.anomalies import get_anomaly_definition
 from ..harness.api.errors import UserError
-from ..harness.api.formatting import format_seconds
 from ..harness.api.history.ops import Operation
-from ..harness.api.masking import mask_secrets_in_text
 from ..harness.api.results import Anomaly
 from ..harness.api.settings import format_setting_value
+from ..harness.api.text.formatting import format_seconds
+from ..harness.api.text.masking import mask_secrets_in_text
 from ..harness.files.atomic_write import write_atomically
 from ..harness.histories.analysis.fault_intervals import (
     describe_fault_end,

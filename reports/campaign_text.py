@@ -8,9 +8,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from ..harness.api.formatting import format_count
 from ..harness.api.results import Verdict
 from ..harness.api.settings import format_setting_value
+from ..harness.api.text.formatting import format_count
 from ..harness.campaign.runs import RunLine, list_advice_of_series
 from ..harness.campaign.shrink.failure_rate import FailureRate
 from ..harness.campaign.tally import Summary, Tally

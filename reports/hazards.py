@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.hazards import UnshownHazard
+from ..harness.api.bugs.hazards import UnshownHazard
 from .advice import LABEL_WIDTH, replace_control_characters
 
 

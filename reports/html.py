@@ -15,8 +15,8 @@ import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
-from ..harness.api.dates import format_date
 from ..harness.api.impact import Latency
+from ..harness.api.text.dates import format_date
 from ..harness.files.atomic_write import write_atomically
 from .account.faults import format_share
 from .advice import format_heading, list_lines

@@ -7,9 +7,9 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.formatting import format_count, join_names_as_english_list
+from ..harness.api.config.real_defaults import OPTION
 from ..harness.api.impact import Impact, Loss, Measure, Outage
-from ..harness.api.real_defaults import OPTION
+from ..harness.api.text.formatting import format_count, join_names_as_english_list
 
 NOT_MEASURED = "not measured"
 MARGIN_S = 1.5

@@ -13,7 +13,7 @@ import msgspec
 
 from ..harness.api.events import WITHOUT_EPOCH, DescribedEvent, Follows, Holds
 from ..harness.api.fault_kind import get_fault_kind
-from ..harness.api.roles import RoleTracker
+from ..harness.api.features.roles import RoleTracker
 from .faults import FaultBand
 
 MAX_MARKS = 2_000

@@ -18,8 +18,8 @@ import msgspec
 from markupsafe import Markup
 
 from ..harness.api.anomalies import severity_sort_key
-from ..harness.api.formatting import format_count
-from ..harness.api.hazards import UnshownHazard
+from ..harness.api.bugs.hazards import UnshownHazard
+from ..harness.api.text.formatting import format_count
 from ..harness.campaign.sweep.cells import Cell, group_unshown
 from ..harness.campaign.sweep.figures import get_column
 from ..harness.files.atomic_write import write_atomically

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ..harness.api.formatting import join_names_as_english_list
+from ..harness.api.text.formatting import join_names_as_english_list
 
 
 def describe_needed_faults(result: Mapping[str, Any]) -> list[str]:

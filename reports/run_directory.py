@@ -15,8 +15,8 @@ from ..harness.api.errors import UserError
 from ..harness.api.history.file_history import FileHistory
 from ..harness.api.history.history import History, parse_line, read_history
 from ..harness.api.history.ops import Op
-from ..harness.api.masking import mask_secrets_in_nested_settings
 from ..harness.api.node import NodeEvent
+from ..harness.api.text.masking import mask_secrets_in_nested_settings
 from ..harness.files.server_logs import LogLine
 from ..harness.run.checking.verdict import RunResult
 from ..harness.run.stored.crash_state import CrashState, read_crash_state

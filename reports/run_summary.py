@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 
 from ..harness.api.impact import Impact
-from ..harness.api.masking import mask_secrets_in_nested_settings
 from ..harness.api.spec import Spec
+from ..harness.api.text.masking import mask_secrets_in_nested_settings
 from ..harness.run.stored.store import RESULT, SPEC
 from .run_directory import read_json_object
 

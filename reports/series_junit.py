@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from ..harness.api.errors import UserError
-from ..harness.api.formatting import format_count, shorten_path
 from ..harness.api.results import Verdict
+from ..harness.api.text.formatting import format_count, shorten_path
 from ..harness.campaign.decision import Decision, is_failure
 from ..harness.campaign.exit_codes import INVALID, VALID
 from ..harness.run.stored.outcome import load_stored_run_outcome

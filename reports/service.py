@@ -7,8 +7,8 @@ from typing import Literal
 
 import msgspec
 
-from ..harness.api.formatting import format_count
 from ..harness.api.impact import Impact, Outage, Period
+from ..harness.api.text.formatting import format_count
 from .impact import NOT_MEASURED
 
 State = Literal["served", "unobserved", "partial", "stopped", "lost"]

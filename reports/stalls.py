@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from ..harness.api.formatting import format_seconds
+from ..harness.api.text.formatting import format_seconds
 from ..harness.run.checking.stuck_clients import StuckClient
 from .advice import LABEL_WIDTH, Line, replace_control_characters
 

@@ -7,12 +7,12 @@ from typing import Any
 
 import msgspec
 
+from ..harness.api.diagnosis.wall_time import Absence
 from ..harness.api.expiry import ADVANCE_TIME
 from ..harness.api.failures import ACCEPT_AS, FLAW, SIGNATURE
-from ..harness.api.formatting import MAX_NAMES, format_duration, join_names_as_english_list
 from ..harness.api.generators import is_unthrottled
+from ..harness.api.text.formatting import MAX_NAMES, format_duration, join_names_as_english_list
 from ..harness.api.topology import CLIENT_HOST_PREFIX
-from ..harness.api.wall_time import Absence
 from ..harness.faults.failovers import Failovers
 from ..harness.faults.overtaking import Overtaking
 from ..harness.faults.pacing import Wait

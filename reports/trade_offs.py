@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from ..harness.api.config.real_defaults import OPTION
 from ..harness.api.impact import Impact
-from ..harness.api.real_defaults import OPTION
 from ..harness.campaign.sweep.cells import Cell
 from ..harness.campaign.sweep.figures import (
     LOST,

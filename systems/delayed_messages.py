@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from ..harness.api.message_hold import HeldMessage
+from ..harness.api.injection.message_hold import HeldMessage
 from ..harness.api.node import MessageDelays
 
 

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
 
 from ..harness.api.capabilities import DefiniteFailure, Indeterminate
-from ..harness.api.client_reports import report_if_bug
+from ..harness.api.clients.client_reports import report_if_bug
 from ..harness.api.errors import PROGRAMMING_ERRORS
 from ..harness.api.workload import Completion, Invocation, fail, info
 

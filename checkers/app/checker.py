@@ -7,9 +7,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...harness.api.anomalies import get_anomaly_descriptions
-from ...harness.api.app_input import get_input_topics
 from ...harness.api.checker import CheckContext, Checker
-from ...harness.api.client_activity import ClientActivity
+from ...harness.api.clients.client_activity import ClientActivity
+from ...harness.api.config.app_input import get_input_topics
 from ...harness.api.history.history import History
 from ...harness.api.probes import Wait
 from ...harness.api.results import Result

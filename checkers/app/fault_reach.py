@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from ...harness.api.checker import CheckContext
-from ...harness.api.client_activity import HARNESS, KINDS
+from ...harness.api.clients.client_activity import HARNESS, KINDS
 from ...harness.api.fault_kind import fault_kinds
 from ...harness.api.history.history import History
 from ...harness.api.topology import CLIENT_HOST_PREFIX

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any
 
-from ...harness.api.app_input import is_http_input
+from ...harness.api.config.app_input import is_http_input
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
 from ...harness.tools.app.by_topic import parse_expected_outputs_per_input

@@ -8,11 +8,11 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from ...harness.api.advice import Advice
-from ...harness.api.client_activity import HARNESS
-from ...harness.api.formatting import format_count, format_seconds, join_names_as_english_list
-from ...harness.api.masking import mask_secrets_in_text
+from ...harness.api.clients.client_activity import HARNESS
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import Result
+from ...harness.api.text.formatting import format_count, format_seconds, join_names_as_english_list
+from ...harness.api.text.masking import mask_secrets_in_text
 from ...harness.tools.app.comparison import CRASH_LOOP
 from .explain.instances import EXITED, STARTED
 

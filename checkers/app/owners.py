@@ -11,9 +11,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ...harness.api.app_input import get_input_topics
 from ...harness.api.checker import CheckContext
-from ...harness.api.client_activity import GENERATION
+from ...harness.api.clients.client_activity import GENERATION
+from ...harness.api.config.app_input import get_input_topics
 from ...harness.api.node import NodeEvent
 from .final_reads import Observations
 

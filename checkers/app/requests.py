@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from ...harness.api.app_input import HTTP_INPUT
+from ...harness.api.config.app_input import HTTP_INPUT
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Operation
 from ...harness.histories.analysis.fault_intervals import find_fault_intervals

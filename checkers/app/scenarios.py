@@ -14,8 +14,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from ...harness.api.app_input import HTTP_INPUT
-from ...harness.api.client_activity import ClientActivity, Wrote
+from ...harness.api.clients.client_activity import ClientActivity, Wrote
+from ...harness.api.config.app_input import HTTP_INPUT
 from ...harness.api.history.history import History
 from ...harness.api.results import Anomaly
 from ...harness.api.scenarios import FIRST_CRASH, SCENARIOS_KEY, WARM_UP

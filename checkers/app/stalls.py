@@ -17,12 +17,12 @@ import msgspec
 
 from ...harness.api.advice import Advice, Candidate
 from ...harness.api.checker import CheckContext
-from ...harness.api.client_activity import ClientActivity, PartitionsAssigned
-from ...harness.api.formatting import format_seconds, join_names_as_english_list
+from ...harness.api.clients.client_activity import ClientActivity, PartitionsAssigned
 from ...harness.api.history.history import History
-from ...harness.api.masking import mask_secrets_in_text
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import LAST_PROGRESS, Anomaly, Blame, TimelineEntry
+from ...harness.api.text.formatting import format_seconds, join_names_as_english_list
+from ...harness.api.text.masking import mask_secrets_in_text
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.tools.app.comparison import (
     CRASH_LOOP,

@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 
-from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.checker import CheckContext
-from ...harness.api.client_activity import ClientActivity
+from ...harness.api.clients.client_activity import ClientActivity
+from ...harness.api.config.app_input import get_input_topics, is_http_input
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.results import (

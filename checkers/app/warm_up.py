@@ -15,7 +15,7 @@ from itertools import accumulate
 
 import msgspec
 
-from ...harness.api.client_activity import ClientActivity, Committed, Read, SequenceReused
+from ...harness.api.clients.client_activity import ClientActivity, Committed, Read, SequenceReused
 from ...harness.api.fault_kind import fault_kinds
 from ...harness.api.history.history import History
 from ...harness.api.scenarios import FIRST_CRASH

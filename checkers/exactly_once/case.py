@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ...harness.api.formatting import format_value
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import MISSING_OUTPUTS, StepKind
+from ...harness.api.text.formatting import format_value
 from ...harness.histories.analysis.timeline import COLOUR, TELLING, RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation
 from ..log.observations import Value, to_hashable

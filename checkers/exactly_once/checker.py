@@ -9,9 +9,9 @@ import msgspec
 
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
+from ...harness.api.diagnosis.symptoms import drop_symptoms
 from ...harness.api.history.history import History
 from ...harness.api.results import NOT_READ_BACK, Result, Verdict, add_violations
-from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..log.observations import Observations, collect_observations
 from ..log.operations import OPERATIONS

@@ -7,9 +7,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Operation
 from ...harness.api.results import StepRole
+from ...harness.api.text.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.histories.analysis.timeline import COLOUR, RankedEntry, mark_violation
 from ..findings import Explanation
 from ..log.expired import explain_expired_record

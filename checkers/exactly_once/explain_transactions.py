@@ -5,8 +5,8 @@ never-written records (`aborted-read`, `phantom-read`), and committed offsets th
 
 from __future__ import annotations
 
-from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Operation
+from ...harness.api.text.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.histories.analysis.timeline import RankedEntry, mark_violation
 from ..findings import Explanation
 from ..log.timeline import (

@@ -4,7 +4,7 @@ transactions.
 
 from __future__ import annotations
 
-from ...harness.api.symptoms import SECONDARY
+from ...harness.api.diagnosis.symptoms import SECONDARY
 from ..findings import AnomalyInstance
 from ..log.observations import Observations
 from ..log.operations import is_abandoned

@@ -23,9 +23,9 @@ from functools import partial
 from typing import NamedTuple
 
 from ...harness.api.anomalies import Cause
-from ...harness.api.formatting import format_seconds
+from ...harness.api.diagnosis.wall_time import find_absences
 from ...harness.api.history.history import History
-from ...harness.api.wall_time import find_absences
+from ...harness.api.text.formatting import format_seconds
 from ..real_time import RunningMax, get_end_index, locate_request
 from ..violations import Violation, deduplicate_operations
 from .steps import explain_zombie

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...harness.api.formatting import format_seconds
-from ...harness.api.grace_periods import GracePeriods
+from ...harness.api.config.grace_periods import GracePeriods
 from ...harness.api.history.history import History
+from ...harness.api.text.formatting import format_seconds
 from ...harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from ..violations import Violation, deduplicate_operations
 from .turns import Turn

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...harness.api.grace_periods import SLACK_MS
+from ...harness.api.config.grace_periods import SLACK_MS
+from ...harness.api.diagnosis.wall_time import NS_PER_MS
 from ...harness.api.history.history import History
-from ...harness.api.wall_time import NS_PER_MS
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from .turns import Turn
 

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
-from ...harness.api.guarantee import QUIET_PERIODS, RECOVERY, RECOVERY_S
+from ...harness.api.config.guarantee import QUIET_PERIODS, RECOVERY, RECOVERY_S
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
 from ...harness.api.results import Result

@@ -25,8 +25,8 @@ import msgspec
 import numpy as np
 
 from ...harness.api.anomalies import get_anomaly_descriptions
-from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CUSTOM_MODEL, CheckContext, Checker
+from ...harness.api.diagnosis.blame import assign_blame_to_anomalies
 from ...harness.api.errors import UserError
 from ...harness.api.failures import MAY_BE_LOSS, REREAD_OUTDATED, WITHOUT_FAULT
 from ...harness.api.history.columns import (

@@ -10,11 +10,11 @@ from typing import Any
 
 import msgspec
 
-from ...harness.api.formatting import format_seconds
-from ...harness.api.formatting import format_value as in_quotes
 from ...harness.api.history.columns import FAIL, INFO, OK, Columns
 from ...harness.api.history.pairs import restore_from_hashable
 from ...harness.api.results import StepKind, TimelineEntry
+from ...harness.api.text.formatting import format_seconds
+from ...harness.api.text.formatting import format_value as in_quotes
 from ...harness.histories.analysis.timeline import RankedEntry, build_short_timeline, mark_violation
 from .counterexamples import ABORTED, LOST, PHANTOM, STALE, UPDATE, Counterexample
 from .models import Call

@@ -14,10 +14,10 @@ import numpy as np
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.errors import UserError
-from ...harness.api.formatting import join_names_as_english_list
 from ...harness.api.history.columns import OK, Columns, InternTable, Ints
 from ...harness.api.results import Result, Verdict, add_checked_results, add_note
 from ...harness.api.settings import Scope
+from ...harness.api.text.formatting import join_names_as_english_list
 from ...harness.histories.mapping.vocabulary import guess_outcome_from_status_value, parse_boolean_word
 from ...harness.histories.normalize.booleans import Truth
 from .models import Model, get_model

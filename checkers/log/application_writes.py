@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...harness.api.app_input import get_input_topics
 from ...harness.api.checker import CheckContext
-from ...harness.api.client_activity import ClientActivity
+from ...harness.api.clients.client_activity import ClientActivity
+from ...harness.api.config.app_input import get_input_topics
 from ..findings import AnomalyInstance
 
 

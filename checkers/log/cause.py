@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...harness.api.formatting import format_seconds, join_names_as_english_list
+from ...harness.api.text.formatting import format_seconds, join_names_as_english_list
 from ...harness.histories.analysis.fault_intervals import Outage, describe_fault_effect
 from .replicas import Loss, ReplicaHistory, Truncation
 

@@ -8,13 +8,13 @@ from typing import Any
 import msgspec
 
 from ...harness.api.anomalies import get_anomaly_descriptions
-from ...harness.api.app_input import is_http_input
 from ...harness.api.checker import CheckContext, Checker
-from ...harness.api.grace_periods import GracePeriods
+from ...harness.api.config.app_input import is_http_input
+from ...harness.api.config.grace_periods import GracePeriods
+from ...harness.api.config.log_settings import EXACT_OFFSETS
+from ...harness.api.diagnosis.symptoms import drop_symptoms
 from ...harness.api.history.history import History
-from ...harness.api.log_settings import EXACT_OFFSETS
 from ...harness.api.results import NO_FINAL_READ, NOT_READ_BACK, Result, Verdict, add_note, add_violations
-from ...harness.api.symptoms import drop_symptoms
 from ..findings import AnomalyInstance
 from ..violations import Violation, result_from_violations
 from .application_writes import drop_app_findings

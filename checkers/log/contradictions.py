@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ...harness.api.symptoms import SECONDARY
+from ...harness.api.diagnosis.symptoms import SECONDARY
 from ..findings import AnomalyInstance
 from ..violations import Violation, deduplicate_operations
 from .observations import Observations, Partition, Value

@@ -4,7 +4,7 @@ offset stops advancing (`lso-stuck`).
 
 from __future__ import annotations
 
-from ...harness.api.grace_periods import SLACK_MS
+from ...harness.api.config.grace_periods import SLACK_MS
 from ...harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from ..findings import AnomalyInstance
 from .observations import Observations, Partition

@@ -6,9 +6,9 @@ exercise the deletion of segments. The consumers of groups are checked by the ch
 
 from __future__ import annotations
 
-from ...harness.api.formatting import format_value
+from ...harness.api.diagnosis.wall_time import find_absences
 from ...harness.api.history.ops import Op
-from ...harness.api.wall_time import find_absences
+from ...harness.api.text.formatting import format_value
 from ...harness.histories.analysis.timeline import fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from .observations import Observations

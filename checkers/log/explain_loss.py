@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op, Operation
 from ...harness.api.results import StepRole, TimelineEntry
+from ...harness.api.text.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.histories.analysis.timeline import (
     RankedEntry,
     fault_entries,

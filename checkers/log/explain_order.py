@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import msgspec
 
-from ...harness.api.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.api.history.ops import Op
 from ...harness.api.results import StepKind, StepRole, TimelineEntry
+from ...harness.api.text.formatting import format_seconds, format_value, join_names_as_english_list
 from ...harness.histories.analysis.timeline import RankedEntry, fault_entries, mark_violation
 from ..findings import AnomalyInstance, Explanation
 from ..violations import build_step

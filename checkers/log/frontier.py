@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.checker import CheckContext
-from ...harness.api.log_settings import EXACT_OFFSETS, VISIBILITY_DELAY
+from ...harness.api.config.log_settings import EXACT_OFFSETS, VISIBILITY_DELAY
 from ..real_time import RunningMax
 from ..violations import Violation, deduplicate_operations, quote_value
 from .observations import Observations, Partition, format_value

@@ -12,8 +12,8 @@ from typing import Any
 
 import msgspec
 
+from ...harness.api.diagnosis.symptoms import SECONDARY
 from ...harness.api.history.ops import Process
-from ...harness.api.symptoms import SECONDARY
 from ..findings import AnomalyInstance
 from .observations import Observations, Partition, Poll, Value, to_hashable
 from .poll_order import follow_consumers

@@ -14,10 +14,10 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from ...harness.api.anomalies import Cause
+from ...harness.api.config.log_settings import TOPIC_RETENTION
+from ...harness.api.diagnosis.wall_time import WallTime
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op, Operation
-from ...harness.api.log_settings import TOPIC_RETENTION
-from ...harness.api.wall_time import WallTime
 from .observations import Observations, Partition, Value, collect_observations, to_hashable
 
 

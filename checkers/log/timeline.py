@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.events import DescribedEvent, Follows, Holds, Ignores, Truncates, describe_events
-from ...harness.api.formatting import format_seconds, format_value
 from ...harness.api.history.ops import Operation
 from ...harness.api.results import StepKind, StepRole, TimelineEntry
+from ...harness.api.text.formatting import format_seconds, format_value
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ...harness.histories.analysis.timeline import (
     COLOUR,

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ...harness.api.formatting import format_seconds
+from ...harness.api.diagnosis.wall_time import NS_PER_MS
 from ...harness.api.history.ops import Operation
-from ...harness.api.wall_time import NS_PER_MS
+from ...harness.api.text.formatting import format_seconds
 from ...harness.histories.analysis.fault_intervals import get_last_fault_end_time
 from ..violations import Violation, deduplicate_operations
 from .observations import Observations, Partition

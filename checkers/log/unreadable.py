@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ...harness.api.data_files import CORRUPTION_KINDS
 from ...harness.api.history.ops import FINAL_AT, Op
+from ...harness.api.injection.data_files import CORRUPTION_KINDS
 from ...harness.api.results import TimelineEntry
 from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ..findings import AnomalyInstance, Explanation

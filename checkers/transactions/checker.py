@@ -12,9 +12,9 @@ from typing import Any, get_args
 
 import msgspec
 
-from ...harness.api import stated_guarantee as stated
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import OPTIONS, CheckContext, Checker
+from ...harness.api.config import stated_guarantee as stated
 from ...harness.api.errors import make_unknown_name_error
 from ...harness.api.history.history import History, read_history
 from ...harness.api.results import LEFT_OUT, Anomaly, Result, Verdict, add_violations

@@ -19,8 +19,8 @@ import msgspec
 import numpy as np
 
 from ...harness.api.anomalies import get_anomaly_descriptions
-from ...harness.api.blame import assign_blame_to_anomalies
 from ...harness.api.checker import CheckContext
+from ...harness.api.diagnosis.blame import assign_blame_to_anomalies
 from ...harness.api.history.history import History
 from ...harness.api.results import NOT_READ_BACK, Anomaly, Result, TimelineEntry, Verdict, add_violations
 from ...harness.histories.analysis.fault_intervals import find_fault_intervals

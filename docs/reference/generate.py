@@ -22,12 +22,12 @@ import chaos_harness
 from chaos_harness.checkers.app.causes.table import load_table
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import TABLE, checker_anomalies
+from chaos_harness.harness.api.bugs.published_bugs import PublishedBug
 from chaos_harness.harness.api.fault_kind import fault_kinds
-from chaos_harness.harness.api.formatting import join_names_as_english_list
-from chaos_harness.harness.api.product_settings import load_equivalents
-from chaos_harness.harness.api.published_bugs import PublishedBug
 from chaos_harness.harness.api.settings import Setting, format_setting_value
 from chaos_harness.harness.api.spec import list_user_settable_spec_fields
+from chaos_harness.harness.api.text.formatting import join_names_as_english_list
+from chaos_harness.harness.api.text.product_settings import load_equivalents
 from chaos_harness.harness.campaign import exit_codes
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.published_bugs.record import load_track_record

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import msgspec
 
-from chaos_harness.harness.api.real_defaults import compare_defaults
 from chaos_harness.harness.api.settings import format_setting_value
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.sweep.cells import Cell
 from chaos_harness.harness.campaign.sweep.figures import LOST, READ_OUTAGE, WRITE_OUTAGE, Figure, get_column
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, list_studies, load_matrix
 from chaos_harness.harness.campaign.sweep.study import answer_matrix
+from chaos_harness.harness.run.checking.impact import compare_defaults
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.reports.trade_offs import build_tables, format_table, list_entries
 

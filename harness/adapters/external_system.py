@@ -10,9 +10,9 @@ from importlib.metadata import PackageNotFoundError, requires
 from importlib.util import find_spec
 from typing import ClassVar
 
+from ..api.clients.libraries import check_versions
 from ..api.cluster import Cluster
 from ..api.errors import UserError
-from ..api.libraries import check_versions
 from ..api.node import NodeProgram
 from ..api.system import System
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 
 MAX_NAME_CHARS: Final = 500
 MAX_DETAILS_CHARS: Final = 2000

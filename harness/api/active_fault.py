@@ -8,8 +8,8 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
+from .clients.probe_links import ProbeLinks
 from .cluster import Cluster, Evidence
-from .probe_links import ProbeLinks
 from .schedule import Fault
 from .selectors import parse_node_selector, resolve_selector_to_hosts
 from .system import ClusterView, System

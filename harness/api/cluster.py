@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
 import msgspec
 
-from .credentials import Credentials
-from .data_files import DataFiles
+from .config.credentials import Credentials
 from .errors import UserError
 from .failures import NodeExit
+from .injection.data_files import DataFiles
 from .node import Address, NodeEvent
 from .settings import Setting
 from .topology import Topology

@@ -12,9 +12,9 @@ from collections.abc import Iterable
 from pathlib import Path
 from types import FrameType
 
-from .masking import mask_secrets_in_text
-from .other_names import suggest_name
-from .product_settings import explain_unknown_setting
+from .text.masking import mask_secrets_in_text
+from .text.other_names import suggest_name
+from .text.product_settings import explain_unknown_setting
 
 MAX_LISTED_NAMES = 25
 """The maximum number of valid names that is useful to list in an "unknown name" error."""

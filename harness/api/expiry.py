@@ -11,8 +11,8 @@ from typing import Any, Final, Literal, get_args
 
 import msgspec
 
-from .quantities import DAY_MS
 from .settings import Scope, Setting
+from .text.quantities import DAY_MS
 
 Party = Literal["replica", "consumer", "producer"]
 PARTIES: Final[tuple[Party, ...]] = get_args(Party)

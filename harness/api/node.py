@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
-from .message_hold import MessageHold
+from .injection.message_hold import MessageHold
 from .topology import Topology
 
 

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from .credentials import Credentials
+from .config.credentials import Credentials
 from .events import Event
 from .settings import Setting
 from .topology import Topology

@@ -20,8 +20,8 @@ from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, Literal
 
 from ...compat import adopt_old_overrides
+from ...name_clashes import guard_members
 from .errors import UserError, make_unknown_name_error
-from .name_clashes import guard_members
 
 if TYPE_CHECKING:
     from .cluster import Backend

@@ -12,7 +12,7 @@ from typing import Any, Literal
 import msgspec
 
 from .errors import UserError, make_unknown_name_error
-from .other_names import suggest_name
+from .text.other_names import suggest_name
 
 Kind = Literal["int", "float", "bool", "str"]
 Value = int | float | bool | str

@@ -12,8 +12,8 @@ from typing import Any
 
 import msgspec
 
+from .config.nemesis_settings import FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from .durations import get_failover_ms
-from .nemesis_settings import FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from .schedule import Condition, Fault, Schedule
 from .settings import Value
 from .topology import Topology

@@ -9,12 +9,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
 from .capabilities import StoreFeatures
+from .clients.pinning import PinnedCluster
 from .cluster import Cluster
+from .features.storage_checks import StorageChecks
 from .node import NodeProgram
-from .pinning import PinnedCluster
 from .probes import list_probe_keys
 from .settings import Setting
-from .storage_checks import StorageChecks
 from .system_features import (
     Administration,
     Configuration,

@@ -10,36 +10,36 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
+from .bugs.hazards import HazardTable
 from .cluster import Cluster, Evidence
-from .containers import Container, Image
+from .config.stated_guarantee import Terms
 from .durations import Pace
-from .error_response import ErrorInjector
 from .expiry import Expiry
-from .external_server import ExternalServer
 from .failures import IntentionalExit
-from .hazards import HazardTable
+from .features.containers import Container, Image
+from .features.external_server import ExternalServer
+from .features.roles import RoleTracker
+from .features.variations import Variation
+from .injection.error_response import ErrorInjector
+from .injection.request_delay import RequestMatcher
 from .logs import ReplicatedLog
 from .node import Address, NodeEvent
 from .permitted_anomalies import Cost, Strain
-from .request_delay import RequestMatcher
-from .roles import RoleTracker
 from .settings import Scope, Value
 from .standard_failures import StandardFailure, list_failover_trials
-from .stated_guarantee import Terms
 from .topology import NodeInfo, Topology
-from .variations import Variation
 
 if TYPE_CHECKING:
-    from .abstract_state import StateModel
-    from .catalogue import Entry
+    from .bugs.catalogue import Entry
+    from .bugs.releases import FlawEvidence, ModelledRun, Releases
     from .events import Event, ProtocolViolation
+    from .features.abstract_state import StateModel
     from .history.history import History
     from .node_process import ExternalNode, JavaDistribution, NodeFile, ServerDistribution
-    from .releases import FlawEvidence, ModelledRun, Releases
     from .results import Anomaly
     from .schedule import Schedule
     from .spec import Spec
-    from .versions import Version
+    from .text.versions import Version
     from .workload import RealDefaults
 
 Change = Literal["join", "leave", "replace", "promote", "hand-over"]

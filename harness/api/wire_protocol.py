@@ -14,15 +14,15 @@ from typing import Any
 import msgspec
 
 from .cluster import Cluster
-from .error_response import ErrorInjector
 from .errors import UserError
 from .events import Event
 from .history.history import History
+from .injection.error_response import ErrorInjector
+from .injection.request_delay import RequestMatcher
 from .logs import ReplicatedLog
 from .node import Address
 from .node_process import NodeFile
 from .probes import MAX_PROBE_KEYS, choose_probe_keys, list_probe_keys
-from .request_delay import RequestMatcher
 from .results import Anomaly
 from .settings import Scope, Setting
 from .system_features import ClusterView, Guarantees

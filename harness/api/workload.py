@@ -16,6 +16,7 @@ import msgspec
 from .checker import CheckContext
 from .cluster import Cluster
 from .expiry import Party
+from .features.variations import Variation
 from .generators import Generator
 from .history.history import History
 from .impact import Measure
@@ -26,7 +27,6 @@ from .scenarios import Execution, ScenarioResult
 from .settings import Setting, Value
 from .system import System
 from .topology import Topology
-from .variations import Variation
 
 
 class Invocation(msgspec.Struct, frozen=True, kw_only=True):

@@ -11,8 +11,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from ..api.formatting import format_count
 from ..api.results import Verdict
+from ..api.text.formatting import format_count
 from ..run.checking.overload import describe_unproven
 from .coverage import Coverage
 from .exit_codes import INVALID, UNKNOWN, VALID

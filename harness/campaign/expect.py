@@ -20,10 +20,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 import msgspec
 
 from ..api.anomalies import Severity, get_anomaly_definition
+from ..api.bugs.hazards import UnshownHazard
 from ..api.errors import UserError, make_unknown_name_error
-from ..api.formatting import format_count
-from ..api.hazards import UnshownHazard
 from ..api.results import Verdict
+from ..api.text.formatting import format_count
 from .runs import Finding
 
 NOTHING = "-"

@@ -9,11 +9,11 @@ from ..adapters.single_file.misspellings import MIN_SIMILARITY, VARIABLES, list_
 from ..api import registry
 from ..api.errors import UserError
 from ..api.fault_kind import STEP
-from ..api.other_names import suggest_name
-from ..api.product_settings import translate_settings
 from ..api.schedule import Schedule
 from ..api.settings import ANY, Usage, format_setting_value
 from ..api.spec import Spec, copy_as_base_spec_class
+from ..api.text.other_names import suggest_name
+from ..api.text.product_settings import translate_settings
 from ..run.planning import fault_frequency, harness_settings
 from ..run.planning.nemesis_selection import parse_nemesis_names
 from ..run.planning.plan import resolve_plan

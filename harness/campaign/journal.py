@@ -16,7 +16,7 @@ import msgspec
 from ..api.errors import UserError
 from ..api.probes import PROBE_INTERVAL
 from ..api.spec import Spec
-from ..api.versions import parse_series
+from ..api.text.versions import parse_series
 from ..files import json_lines
 from ..run.execution.run_secrets import mask_secrets_in_spec
 from ..run.planning.plan import get_chaos_version

@@ -8,9 +8,9 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from ..api.formatting import format_count
 from ..api.impact import Bounds, Impact, Loss, Outage
 from ..api.results import Verdict
+from ..api.text.formatting import format_count
 from ..impact.outages import MIN_OUTAGE
 from ..impact.spans import SECOND
 from .expect import Expectation

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from ..adapters.single_file.adapter import load_adapter
 from ..api import registry
 from ..api.cluster import Cluster
+from ..api.config.guarantee import read_names
 from ..api.errors import UserError
-from ..api.guarantee import read_names
-from ..api.masking import mask_secrets_in_text
 from ..api.spec import Spec
+from ..api.text.masking import mask_secrets_in_text
 from ..api.wire_protocol import FORCED
 from ..api.workload import Workload
 from ..client_log import capture_client_log

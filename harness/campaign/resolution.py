@@ -14,8 +14,8 @@ import msgspec
 from ..api import registry
 from ..api.errors import UserError
 from ..api.front_end import Resolution as Resolution
-from ..api.product_settings import list_equivalents, translate_setting, translate_settings
 from ..api.settings import format_setting_value
+from ..api.text.product_settings import list_equivalents, translate_setting, translate_settings
 from ..run.planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..run.planning.plan import get_pace, list_declared_settings
 from .conditions import GateTest

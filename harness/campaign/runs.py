@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 
 from ..api.anomalies import Severity, get_anomaly_definition, severity_sort_key
+from ..api.bugs.hazards import UnshownHazard, merge_unshown
 from ..api.failures import SIGNATURE, identify_anomaly
-from ..api.hazards import UnshownHazard, merge_unshown
 from ..api.history.history import History
 from ..api.history.ops import READ_ONLY_FUNCTIONS
 from ..api.impact import Impact, Loss

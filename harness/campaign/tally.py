@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from ..api.hazards import UnshownHazard
+from ..api.bugs.hazards import UnshownHazard
 from ..api.results import Verdict
 from .runs import RunLine, list_unshown_hazards
 

@@ -11,7 +11,7 @@ from typing import Literal
 
 import msgspec
 
-from ..api.catalogue import Entry, make_run_spec_with_random_faults, make_scripted_spec
+from ..api.bugs.catalogue import Entry, make_run_spec_with_random_faults, make_scripted_spec
 from ..api.results import Blame, Verdict
 from ..api.spec import Spec
 from ..run.planning.random_settings import mark_random_settings

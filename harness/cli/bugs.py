@@ -9,11 +9,11 @@ import msgspec
 
 from ...reports.junit import Case
 from ..api import registry
-from ..api.catalogue import Entry
+from ..api.bugs.catalogue import Entry
 from ..api.errors import UserError
-from ..api.formatting import format_count
 from ..api.results import Verdict
 from ..api.spec import Spec
+from ..api.text.formatting import format_count
 from ..campaign.engine import Engine
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.expect import decide_series
@@ -208,7 +208,7 @@ def _load_catalogue_entries(system: str, names: tuple[str, ...]) -> tuple[Entry,
 
 
 def _print_catalogue_entry(system: str, entry: Entry) -> None:
-    from ..api.catalogue import make_run_spec_with_random_faults
+    from ..api.bugs.catalogue import make_run_spec_with_random_faults
 
     click.secho(entry.name, bold=True)
     rows = {

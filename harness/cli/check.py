@@ -12,16 +12,16 @@ import msgspec
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.checker import CheckContext
-from ..api.dates import writing_dates_like
+from ..api.config.guarantee import CHECKERS, read_names
 from ..api.errors import UserError
 from ..api.failures import validate_signatures
 from ..api.front_end import find_front_end
-from ..api.guarantee import CHECKERS, read_names
 from ..api.history.history import History
 from ..api.probes import PROBE_INTERVAL
 from ..api.results import LEFT_OUT, Anomaly
 from ..api.scenarios import assign_anomalies_to_scenarios
 from ..api.spec import Spec
+from ..api.text.dates import writing_dates_like
 from ..campaign.exit_codes import BAD_INPUT
 from ..campaign.expected_results import (
     compute_exit_code,

@@ -19,7 +19,7 @@ from ...reports.ci_text import SuiteTable, format_ending
 from ...reports.hooks import try_write_report
 from ...reports.retention import delete_or_report
 from ..api.errors import UserError
-from ..api.formatting import format_count
+from ..api.text.formatting import format_count
 from ..campaign.ci import corpus, run, suite
 from ..campaign.ci.entries import Session, TableEntry, load_entries, run_entries
 from ..campaign.ci.results import FAILED, PASSED, UNKNOWN, SuiteTestResult

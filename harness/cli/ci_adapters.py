@@ -10,7 +10,7 @@ import click
 import msgspec
 from msgspec.structs import replace
 
-from ..api.formatting import shorten_path
+from ..api.text.formatting import shorten_path
 from ..campaign.ci.entries import Session, SuiteEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import AdapterSearch, Test

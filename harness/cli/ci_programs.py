@@ -12,7 +12,7 @@ import msgspec
 
 from ...reports.tools import program_search as report
 from ..api.errors import UserError
-from ..api.formatting import shorten_path
+from ..api.text.formatting import shorten_path
 from ..campaign.ci.entries import Session, TableEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import split_command

@@ -19,8 +19,8 @@ from ...reports.series_junit import make_verdict_case
 from ...reports.terminal import format_anomaly
 from ..api import registry
 from ..api.anomalies import severity_sort_key
-from ..api.error_response import ERROR_RESPONSE
 from ..api.errors import UserError, make_unknown_name_error
+from ..api.injection.error_response import ERROR_RESPONSE
 from ..api.results import Verdict
 from ..campaign.decision import Requirements, decide
 from ..campaign.engine import Budget

@@ -10,7 +10,7 @@ import msgspec
 
 from ...reports.run_summary import Difference, find_differences_between_runs, read_run_summary
 from ...reports.trade_offs import Entry, format_trade_offs
-from ..api.formatting import join_names_as_english_list
+from ..api.text.formatting import join_names_as_english_list
 from ..run.stored import store
 from . import options
 

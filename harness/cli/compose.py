@@ -19,8 +19,8 @@ from ...reports.tools import compose_text
 from ...reports.tools.compose_html import write_compose_page
 from ...reports.tools.compose_junit import render_compose_junit
 from ..api.errors import UserError
-from ..api.masking import mask_secrets_in_text
 from ..api.results import Verdict
+from ..api.text.masking import mask_secrets_in_text
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..run.planning.config_parsing import parse_key_value_settings
 from ..run.stored import store

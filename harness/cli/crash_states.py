@@ -14,9 +14,9 @@ import click
 import msgspec
 
 from ..api.errors import UserError
-from ..api.formatting import format_count, format_size, shorten_path
 from ..api.registry import is_adapter_file_path
 from ..api.spec import Spec
+from ..api.text.formatting import format_count, format_size, shorten_path
 from ..campaign.engine import Budget
 from ..run.planning.plan import resolve_plan
 from ..run.stored import store

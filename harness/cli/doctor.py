@@ -16,9 +16,9 @@ import msgspec
 
 from .. import native
 from ..api import registry
-from ..api.credentials import require_login
+from ..api.config.credentials import require_login
 from ..api.errors import UserError, make_unknown_name_error
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 from ..campaign.exit_codes import BAD_INPUT, VALID
 from ..client_log import capture_client_log
 from ..clusters.leftovers import Leftover, find_detached_images, find_local_resources_of_all_runs

@@ -23,10 +23,10 @@ from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
 from ..api.failures import PROVOKED_BY
-from ..api.formatting import MAX_NAMES, format_count, shorten_path
 from ..api.probes import without_probes
 from ..api.results import Anomaly, Blame, Verdict
 from ..api.spec import Spec
+from ..api.text.formatting import MAX_NAMES, format_count, shorten_path
 from ..campaign.coverage import describe_how_to_reach
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED

@@ -18,8 +18,8 @@ from typing import Any
 import click
 
 from ..api.errors import UserError
-from ..api.masking import mask_secrets_in_text
-from ..api.other_names import suggest_name
+from ..api.text.masking import mask_secrets_in_text
+from ..api.text.other_names import suggest_name
 from ..campaign.exit_codes import BAD_INPUT, INTERRUPTED, UNKNOWN, VALID
 from ..heartbeat import Heartbeat
 from .short_help import asks_for_short_help, format_short_help, format_short_overview

@@ -12,7 +12,7 @@ import click
 
 from ..api.errors import UserError
 from ..api.history.details import FIELD_MEANINGS
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 from ..histories.mapping.model import CHOICES, MEANINGS, ROLES, mapping_from_options
 from ..histories.readers import READERS
 

@@ -12,8 +12,8 @@ from typing import Any
 import click
 import msgspec
 
+from ..api.config.real_defaults import has_real_defaults
 from ..api.errors import UserError
-from ..api.real_defaults import has_real_defaults
 from ..api.spec import Spec
 from ..campaign.tally import Summary
 from ..run.execution.run_secrets import mask_secrets_in_spec

@@ -12,10 +12,10 @@ import click
 import msgspec
 
 from ...reports.tools import program_search as report
-from ..api.disk_settings import DISK_MODEL
+from ..api.config.disk_settings import DISK_MODEL
 from ..api.errors import UserError
-from ..api.formatting import shorten_path
 from ..api.results import Verdict
+from ..api.text.formatting import shorten_path
 from ..campaign.definition import Test, parse_test_options
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID

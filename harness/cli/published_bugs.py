@@ -9,7 +9,7 @@ import click
 import msgspec
 
 from ...reports.junit import Case
-from ..api.published_bugs import PublishedBug, Side
+from ..api.bugs.published_bugs import PublishedBug, Side
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..campaign.published_bugs.record import load_track_record, select_bugs

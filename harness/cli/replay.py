@@ -14,10 +14,10 @@ from ...reports.hooks import try_write_report
 from ..api import registry
 from ..api.errors import UserError
 from ..api.failures import identify_anomaly
-from ..api.formatting import format_count, shorten_path
 from ..api.front_end import find_front_end
 from ..api.spec import Spec
-from ..api.versions import parse_series
+from ..api.text.formatting import format_count, shorten_path
+from ..api.text.versions import parse_series
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run

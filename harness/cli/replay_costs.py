@@ -11,10 +11,10 @@ import msgspec
 
 from ...reports.tools.agreement import describe_agreement, format_comparisons
 from ..api.errors import UserError
-from ..api.formatting import format_count
 from ..api.history.history import History
 from ..api.impact import Impact
 from ..api.spec import Spec
+from ..api.text.formatting import format_count
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shrink.case import replace_spec_fields

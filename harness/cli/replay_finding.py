@@ -13,13 +13,13 @@ import msgspec
 from ..api import registry
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import get_fault_kind
-from ..api.formatting import format_count, format_seconds, shorten_path
-from ..api.hit_rate import HitRate
 from ..api.results import Verdict
 from ..api.schedule import Fault
 from ..api.settings import format_setting_value
+from ..api.text.formatting import format_count, format_seconds, shorten_path
 from ..campaign.engine import Budget
 from ..campaign.expected_results import compute_exit_code
+from ..campaign.hit_rate import HitRate
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import Finding, RunLine, group_anomalies_by_name
 from ..campaign.shrink.case import replace_spec_fields

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import click
 
-from ..api.formatting import format_count, shorten_path
+from ..api.text.formatting import format_count, shorten_path
 from ..campaign.engine import Budget
 from ..campaign.runs import Finding
 from ..tools.explore.causes import abbreviate_names

@@ -11,9 +11,9 @@ from ...reports.hooks import try_write_report
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import UserError, make_unknown_name_error
-from ..api.formatting import format_count
 from ..api.probes import pin_schedule
 from ..api.results import Result, TimelineEntry
+from ..api.text.formatting import format_count
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool

@@ -14,8 +14,8 @@ import msgspec
 from ...reports.advice import LABEL_WIDTH, replace_control_characters
 from ...reports.trade_offs import build_tables, format_table, list_entries, list_time_notes
 from ..api import registry
-from ..api.formatting import format_count, shorten_path
 from ..api.spec import Spec
+from ..api.text.formatting import format_count, shorten_path
 from ..campaign.sweep.answer import list_objections
 from ..campaign.sweep.cells import Cell, list_unshown_by_rows
 from ..campaign.sweep.comparison import SEPARATOR, Comparison

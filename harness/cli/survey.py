@@ -10,8 +10,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ..api.errors import UserError
-from ..api.formatting import join_names_as_english_list, shorten_path
-from ..api.masking import mask_secrets_in_text
+from ..api.text.formatting import join_names_as_english_list, shorten_path
+from ..api.text.masking import mask_secrets_in_text
 from ..tools.explore.results import Exploration
 from ..tools.explore.suite_file import write_suite
 from ..tools.explore.suite_survey import SuiteSurvey

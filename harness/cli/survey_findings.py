@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from ..api.formatting import MAX_NAMES, shorten_path
+from ..api.text.formatting import MAX_NAMES, shorten_path
 from ..campaign.runs import Finding
 from ..faults.implied_kinds import includes_kinds
 from ..run.checking.signatures import list_faults

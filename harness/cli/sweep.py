@@ -11,7 +11,7 @@ import msgspec
 from ...reports.junit import Case
 from ...reports.series_junit import list_cell_cases
 from ..api.errors import StartError
-from ..api.formatting import format_duration
+from ..api.text.formatting import format_duration
 from ..campaign.decision import EXIT_CODES
 from ..campaign.engine import NOT_STARTED, Budget
 from ..campaign.executors import LOCAL, create_executor

@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from ..api.errors import UserError
-from ..api.formatting import shorten_path
+from ..api.text.formatting import shorten_path
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep import matrix
 from ..campaign.sweep.answer import COMMON_MEASURES, reject_misspelled

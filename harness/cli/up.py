@@ -17,10 +17,10 @@ import msgspec
 
 from ..api import registry
 from ..api.cluster import Cluster
-from ..api.credentials import AUTH, PASSWORD_VARIABLE, REQUIRED
+from ..api.config.credentials import AUTH, PASSWORD_VARIABLE, REQUIRED
+from ..api.config.profiles import merge_profile_with_user_settings
 from ..api.errors import UserError
 from ..api.node import NodeEvent
-from ..api.profiles import merge_profile_with_user_settings
 from ..api.settings import parse_settings_and_fill_defaults as resolve_settings
 from ..api.system import System
 from ..api.topology import Topology

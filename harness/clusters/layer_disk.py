@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 
 from ..api.cluster import Evidence
-from ..api.disk_faults import Hit, Trigger
-from ..api.disk_settings import DISK_IGNORED_FSYNCS, DISK_LAYER, DISK_LOG_MB
+from ..api.config.disk_settings import DISK_IGNORED_FSYNCS, DISK_LAYER, DISK_LOG_MB
+from ..api.injection.disk_faults import Hit, Trigger
 from ..api.system import System
 from ..disk.layer import LOG, SUMMARY, Layer, Summary
 from .agent.disk import COPIES, DATA, Disk

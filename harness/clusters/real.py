@@ -15,19 +15,19 @@ from typing import Any, Generic, TypeVar, cast
 from ..api import client_clock
 from ..api.active_fault import combine_fault_effect_evidence
 from ..api.cluster import ClientFactory, Cluster, CutMode, Evidence, LinkQuality, Scenario
-from ..api.credentials import Credentials, generate_secrets
-from ..api.data_files import DataFiles
-from ..api.deadlines import cancel_and_await_tasks
-from ..api.disk_settings import DISK_FLUSH_SETUP, DISK_IMAGE, DISK_LAYER
+from ..api.config.credentials import Credentials, generate_secrets
+from ..api.config.disk_settings import DISK_FLUSH_SETUP, DISK_IMAGE, DISK_LAYER
 from ..api.errors import StartError, UserError
 from ..api.failures import NodeExit
+from ..api.injection.data_files import DataFiles
+from ..api.injection.request_delay import RequestDelay
 from ..api.node import Address, NodeEvent
 from ..api.node_process import NodeFile, Port
-from ..api.request_delay import RequestDelay
 from ..api.spec import Spec
 from ..api.system import System
 from ..api.topology import Topology
 from ..api.workload import Workload
+from ..deadlines import cancel_and_await_tasks
 from ..disk.layer import check_layer_support
 from ..files.first_error import COLOUR
 from ..nodes import control, faketime

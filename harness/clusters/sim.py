@@ -10,22 +10,22 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ..api.abstract_state import DelayedMessage, NodeState
 from ..api.cluster import Backend, Cluster, CutMode, Evidence, LinkQuality, Scenario
-from ..api.credentials import Credentials
-from ..api.data_files import CORRUPTION_KINDS, DataFiles
+from ..api.config.credentials import Credentials
+from ..api.config.node_times import START_TIME, STOP_TIME
 from ..api.errors import UserError
 from ..api.events import ClientHost, get_event_kind
 from ..api.expiry import ADVANCE_TIME
 from ..api.failures import NodeExit
-from ..api.formatting import format_duration
-from ..api.message_hold import MESSAGE_HOLD, MessageHold
+from ..api.features.abstract_state import DelayedMessage, NodeState
+from ..api.injection.data_files import CORRUPTION_KINDS, DataFiles
+from ..api.injection.message_hold import MESSAGE_HOLD, MessageHold
+from ..api.injection.request_delay import NODE_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS, RequestDelay
+from ..api.injection.request_orders import RequestOrders
 from ..api.node import Address, MessageDelays, NodeEvent
-from ..api.node_times import START_TIME, STOP_TIME
-from ..api.request_delay import NODE_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS, RequestDelay
-from ..api.request_orders import RequestOrders
 from ..api.schedule import MESSAGE_KINDS
 from ..api.settings import Setting
+from ..api.text.formatting import format_duration
 from ..api.topology import Topology
 from ..console import capture_console, read_last_lines
 from ..sim.choices import MESSAGE_DELAY, START, Choices

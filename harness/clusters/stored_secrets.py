@@ -8,8 +8,8 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
-from ..api.credentials import PASSWORD_VARIABLE, Credentials
-from ..api.masking import MASK, mask_secrets_in_config_file
+from ..api.config.credentials import PASSWORD_VARIABLE, Credentials
+from ..api.text.masking import MASK, mask_secrets_in_config_file
 from ..nodes.configuration import write_secret_file
 
 CONFIGURATION_FILES = "nodes/*/data/*"

@@ -7,4 +7,5 @@ can leave.
 - `model`: which operations are durable, and which states a power loss can leave.
 - `trees`: the content of a directory, in memory and on disk.
 - `losses`: describes what a power loss dropped.
+- `stall`: the interface of the fault that blocks every fsync, which needs no layer.
 """

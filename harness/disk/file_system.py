@@ -19,7 +19,7 @@ from typing import Any, TypeVar, cast
 
 import mfusepy
 
-from ..api.disk_faults import matches_path
+from ..api.injection.disk_faults import matches_path
 from .injection import Injection
 from .log_writer import LogWriter
 from .losses import classify_path

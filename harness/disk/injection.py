@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from ..api.disk_faults import SETUP_THREAD, Hit, Trigger, matches_path
+from ..api.injection.disk_faults import SETUP_THREAD, Hit, Trigger, matches_path
 from .losses import classify_path
 
 POLL_S = 0.01

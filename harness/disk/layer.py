@@ -17,9 +17,9 @@ from typing import Any
 
 import msgspec
 
-from ..api.disk_faults import Hit
+from ..api.clients.libraries import check_versions
 from ..api.errors import UserError
-from ..api.libraries import check_versions
+from ..api.injection.disk_faults import Hit
 
 LOG = "disk.log"
 SUMMARY = "disk.json"

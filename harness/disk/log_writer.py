@@ -9,7 +9,7 @@ from time import monotonic_ns
 
 import msgspec
 
-from ..api.disk_settings import DISK_LOG_MB
+from ..api.config.disk_settings import DISK_LOG_MB
 from .operations import Operation, Printed, Unmodelled, encode
 
 MAX_UNMODELLED = 20

@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Sequence
 
-from ..api.formatting import format_count, format_size
+from ..api.text.formatting import format_count, format_size
 from . import operations as ops
 from .model import DiskModel, DroppableOperation, Span, list_kept_spans
 from .operations import Loss

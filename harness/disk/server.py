@@ -20,7 +20,7 @@ from typing import Any
 
 import msgspec
 
-from ..api.disk_faults import Hit, Trigger
+from ..api.injection.disk_faults import Hit, Trigger
 from .file_system import FileSystem, Fuse, get_caller
 from .injection import POLL_S, Injection
 from .layer import Options, Summary, unmount

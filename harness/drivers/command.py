@@ -10,7 +10,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from ..api.errors import UserError
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 from ..files.command_files import CODE, copy_files, is_file, list_copied_files, locate_files, name_copy
 from ..files.commands import expand_variables, is_shell_script, split_words
 

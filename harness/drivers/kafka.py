@@ -26,8 +26,8 @@ from ..api.capabilities import (
     Sent,
     TopicPartition,
 )
-from ..api.log_records import adapt_producer, draw_fetch_limit, strip_padding
-from ..api.log_settings import VARIED_FETCHES
+from ..api.clients.log_records import adapt_producer, draw_fetch_limit, strip_padding
+from ..api.config.log_settings import VARIED_FETCHES
 from ..api.settings import Scope, format_setting_value
 from . import protocol
 from .conversation import Unsupported, to_exception

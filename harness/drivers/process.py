@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from ..api.errors import UserError
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 from ..nodes.process_tree import POLL_S, read_process_state
 from .command import prepare_command
 from .conversation import Conversation, Violation

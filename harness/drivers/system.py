@@ -7,13 +7,13 @@ import contextlib
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from ..api import guarantee
 from ..api.capabilities import DefiniteFailure, StoreFeatures
 from ..api.cluster import Cluster
+from ..api.config import guarantee
+from ..api.config.log_settings import COMPRESSION, RECORD_FIELDS
 from ..api.errors import UserError
-from ..api.log_settings import COMPRESSION, RECORD_FIELDS
+from ..api.features.storage_checks import ReplicaDigest
 from ..api.settings import Setting
-from ..api.storage_checks import ReplicaDigest
 from ..api.system import System
 from ..api.topology import CLIENT_HOST_PREFIX
 from ..api.workload import Abandonable, Client, Test, Workload

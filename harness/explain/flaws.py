@@ -1,4 +1,4 @@
-"""Attribution of anomalies to the known flaws of a release (see `harness/api/releases.py`).
+"""Attribution of anomalies to the known flaws of a release (see `harness/api/bugs/releases.py`).
 
 A flaw is suspected only if it can cause that kind of anomaly, and took effect on the anomaly's partition
 while the anomaly developed. It is proven if the same simulation without it does not show the anomaly. Neither
@@ -16,10 +16,10 @@ import msgspec
 
 from ..api.advice import Advice, Precondition, Step
 from ..api.anomalies import Cause, Severity, get_anomaly_definition
+from ..api.bugs.releases import FlawEvidence, includes_anomaly
 from ..api.failures import IMPOSSIBLE_REPLY
 from ..api.history.history import History
 from ..api.node import NodeEvent
-from ..api.releases import FlawEvidence, includes_anomaly
 from ..api.results import (
     LAST_PROGRESS,
     Anomaly,

@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 
 from ..api.events import DescribedEvent, MissedWriteSent, RequestServed, StateReloaded, ValueStored
-from ..api.formatting import join_names_as_english_list
 from ..api.history.ops import Operation
 from ..api.results import StepKind, StepRole, TimelineEntry
+from ..api.text.formatting import join_names_as_english_list
 from ..histories.analysis.timeline import REPEAT_WINDOW_NS, TELLING, RankedEntry
 
 

@@ -35,10 +35,10 @@ from ..api.events import (
     get_event_kind,
 )
 from ..api.expiry import ADVANCE_TIME
-from ..api.formatting import join_names_as_english_list
 from ..api.history.history import History
 from ..api.history.ops import AS_LEADER, Operation
 from ..api.results import Anomaly, Blame, Result, StepKind, StepRole, TimelineEntry
+from ..api.text.formatting import join_names_as_english_list
 from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ..histories.analysis.timeline import (
     COLOUR,

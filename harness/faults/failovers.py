@@ -10,10 +10,10 @@ from typing import Any
 import msgspec
 
 from ..api.cluster import Cluster
+from ..api.config.nemesis_settings import FAILOVER_TIMEOUT
 from ..api.durations import OUTLAST_FACTOR
 from ..api.fault_kind import fault_kinds
 from ..api.history.ops import Op
-from ..api.nemesis_settings import FAILOVER_TIMEOUT
 from ..api.node import NodeEvent
 from ..api.schedule import BEFORE_CRASH, PROMOTE, Condition
 from ..api.system import ClusterView, RoleUnknownError

@@ -18,13 +18,13 @@ from typing import Any
 from ..api import registry
 from ..api.active_fault import ActiveFault, FaultContext, combine_fault_effect_evidence
 from ..api.cluster import Cluster, Evidence
+from ..api.config.nemesis_settings import FAILOVER_TIMEOUT
 from ..api.durations import get_failover_ms
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import FaultKind, fault_kinds
 from ..api.history.history import HistoryWriter
 from ..api.history.op_kinds import KINDS
 from ..api.history.ops import NEMESIS
-from ..api.nemesis_settings import FAILOVER_TIMEOUT
 from ..api.schedule import BEFORE_CRASH, Fault, Schedule
 from ..api.selectors import PAST_FUNCTIONS, list_subjects, parse_node_selector, resolve_selector_to_hosts
 from ..api.system import ClusterView, System

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from ..api.cluster import Cluster
-from ..api.data_files import CORRUPTION_KINDS
 from ..api.events import Event
 from ..api.fault_kind import fault_kinds, get_fault_kind
+from ..api.features.roles import RoleTracker
 from ..api.history.ops import NEMESIS, READ_ONLY_FUNCTIONS, Op
+from ..api.injection.data_files import CORRUPTION_KINDS
 from ..api.node import NodeEvent
-from ..api.roles import RoleTracker
 from ..api.selectors import PAST_FUNCTIONS
 from ..api.system import ClusterView, RoleUnknownError
 from .kinds.admin import AdminAction

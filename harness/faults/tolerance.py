@@ -11,11 +11,11 @@ from typing import Any
 
 import msgspec
 
-from ..api.formatting import format_seconds, join_names_as_english_list
 from ..api.history.history import History
 from ..api.permitted_anomalies import Strain
 from ..api.results import TOLERANCE_EXCEEDED, Anomaly, Blame, Result
 from ..api.system import System
+from ..api.text.formatting import format_seconds, join_names_as_english_list
 from ..api.topology import PROGRAM, Topology
 from .observer import DataLoss
 

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Callable, Collection, Sequence
 
 from ..api.errors import UserError
-from ..api.masking import REFERENCE, register_variable
+from ..api.text.masking import REFERENCE, register_variable
 
 _WORD = re.compile(r"""(?:[^ \t\r\n'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+""", re.DOTALL)
 _OPERATOR = re.compile(r"[<>|&;]+|\d>>?|\d?[<>]&\d")

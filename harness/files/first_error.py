@@ -14,7 +14,7 @@ from types import TracebackType
 from typing import NamedTuple
 
 from ..api.failures import IntentionalExit
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 from .server_logs import MAX_LINE_LENGTH, is_panic
 
 WRAPPER_FAILED = "chaos could not run this node: "

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..api.masking import mask_secrets_in_text
+from ..api.text.masking import mask_secrets_in_text
 
 LOG_TIMES = "log-times.jsonl"
 MAX_LINE_LENGTH = 400

@@ -13,7 +13,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from ..api.disk_faults import SETUP_THREAD
+from ..api.injection.disk_faults import SETUP_THREAD
 
 MAX_SEPARATE_FSYNCS = 32
 """If more paths than this were written, the whole file system is flushed, which is much faster."""

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from ..api.capabilities import DefiniteFailure
-from ..api.disk_settings import DISK_IMAGE, DISK_LAYER
+from ..api.config.disk_settings import DISK_IMAGE, DISK_LAYER
 from ..api.errors import UserError
 from ..api.events import Event, Listening, get_event_kind
 from ..api.node_process import ExternalNode, NodeFile

@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from ..api.masking import mask_secrets_in_settings
 from ..api.node_process import NodeFile
+from ..api.text.masking import mask_secrets_in_settings
 
 SECRETS_VARIABLE = "CHAOS_NODE_SECRETS"
 

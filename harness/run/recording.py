@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from ..api.config.stated_guarantee import Terms
 from ..api.failures import Failure
 from ..api.node import NodeEvent
 from ..api.probes import Probing
 from ..api.scenarios import Execution
-from ..api.stated_guarantee import Terms
 from ..faults.failovers import Failovers
 from ..faults.pacing import Wait
 from ..faults.tolerance import ToleranceExceeded

@@ -15,7 +15,7 @@ import msgspec
 from ..api.capabilities import DefiniteFailure
 from ..api.cluster import Cluster
 from ..api.errors import UserError, find_user_line_in_traceback
-from ..api.request_delay import RESPONSE_LOSS, DelaysRequests, RequestDelay
+from ..api.injection.request_delay import RESPONSE_LOSS, DelaysRequests, RequestDelay
 from ..api.system import System
 
 ANSWER_S = 3.0

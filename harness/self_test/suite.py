@@ -9,9 +9,9 @@ from ..adapters.single_file.adapter import EXTRA_WORKLOAD_FUNCTIONS
 from ..adapters.single_file.protocol_system import ProtocolSystem
 from ..api import registry
 from ..api.cluster import Cluster
-from ..api.deadlines import await_with_timeout
 from ..api.errors import UserError
 from ..api.spec import Spec
+from ..deadlines import await_with_timeout
 from ..drivers.protocol import list_provided
 from ..run.planning.drivers import find_driver
 from ..run.planning.nemesis_selection import list_injectable_fault_kinds

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ..api.cluster import CutMode, LinkQuality
-from ..api.request_orders import RequestOrders
+from ..api.injection.request_orders import RequestOrders
 from .choices import JITTER, LATENCY, LOSS, Choices
 from .host import Host
 from .settings import SimParameters

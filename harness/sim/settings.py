@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from ..api.node_times import START_TIME, STOP_TIME
+from ..api.config.node_times import START_TIME, STOP_TIME
 from ..api.settings import Scope, Setting
 
 harness = Scope("harness")

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Final
 
-from ..api.request_delay import RequestDelay
+from ..api.injection.request_delay import RequestDelay
 from .choices import JITTER, SEGMENT
 from .errors import ProcessKilled
 from .handles import Handle

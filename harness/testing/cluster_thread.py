@@ -15,7 +15,7 @@ import msgspec
 from ..adapters.single_file.client import get_node_address_for_client_host
 from ..adapters.single_file.node_info import Node
 from ..api.cluster import Cluster
-from ..api.credentials import Credentials
+from ..api.config.credentials import Credentials
 from ..api.errors import UserError
 from ..api.history.history import HistoryWriter
 from ..api.history.ops import NEMESIS

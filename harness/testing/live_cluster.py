@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 
 from ..adapters.single_file.node_info import Node
 from ..api import registry
-from ..api.credentials import Credentials
+from ..api.config.credentials import Credentials
 from ..api.errors import UserError
 from ..api.history.history import History
 from ..campaign.definition import parse_test_options

@@ -10,10 +10,10 @@ from pathlib import Path
 import msgspec
 
 from ...harness.api import registry
-from ...harness.api.formatting import format_count
 from ...harness.api.impact import Impact
 from ...harness.api.settings import format_setting_value
 from ...harness.api.spec import Spec
+from ...harness.api.text.formatting import format_count
 from ...harness.run.checking.advice import collect_advice, read_advice, read_remarks
 from ...harness.run.stored.repro import format_repro_command, update_repro_command
 from ..advice import LABEL_WIDTH, Line

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ...harness.api.formatting import format_seconds
 from ...harness.api.impact import Impact, Outage
 from ...harness.api.results import StepKind, StepRole
 from ...harness.api.settings import format_setting_value
+from ...harness.api.text.formatting import format_seconds
 from ...harness.run.checking.advice import collect_advice, read_advice
 from ..advice import Line, list_lines
 from ..blame import describe_cause, describe_fix, has_known_cause

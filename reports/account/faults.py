@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...harness.api.anomalies import get_anomaly_definition
-from ...harness.api.formatting import format_count, join_names_as_english_list
 from ...harness.api.impact import END_TO_END, Bounds, FaultSpan, Impact, Latency, Outage
+from ...harness.api.text.formatting import format_count, join_names_as_english_list
 from ..impact import MARGIN_S, NOT_MEASURED, format_ms, has_fault_costs, is_slower
 from .model import Cell, FaultRow, FaultTable
 

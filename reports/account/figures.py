@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ...harness.api.formatting import format_count
 from ...harness.api.impact import Bounds, Impact, Outage
+from ...harness.api.text.formatting import format_count
 from ..advice import Line
 from ..impact import NOT_MEASURED, NOUNS, describe_loss, format_measure, format_ms
 from .faults import HEADINGS, NO_STOP, Episode, format_amount, format_stop, list_episodes

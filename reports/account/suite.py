@@ -15,8 +15,8 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ...harness.api.formatting import format_count, shorten_path
-from ...harness.api.hazards import UnshownHazard
+from ...harness.api.bugs.hazards import UnshownHazard
+from ...harness.api.text.formatting import format_count, shorten_path
 from ...harness.campaign.limits import Reading
 from ...harness.run.checking.advice import AdviceEntry
 from ..advice import Line

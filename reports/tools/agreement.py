@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import groupby
 
-from ...harness.api.formatting import format_count
 from ...harness.api.impact import Bounds
+from ...harness.api.text.formatting import format_count
 from ...harness.tools.translation.agreement import LOST, TOLERANCE_S, TOLERANCE_SHARE, Comparison
 from ..advice import replace_control_characters
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from math import log10
 from typing import NamedTuple
 
-from ...harness.api.quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, YEAR_MS
+from ...harness.api.text.quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, YEAR_MS
 from ...harness.tools.audit.experiments.limits import Condition, Limit, LimitResult, Probe
 from ...harness.tools.audit.experiments.needs import lacks_rate
 from ...harness.tools.audit.model import Need

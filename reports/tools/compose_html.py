@@ -10,7 +10,7 @@ from urllib.parse import quote
 import networkx
 from markupsafe import Markup
 
-from ...harness.api.formatting import shorten_path
+from ...harness.api.text.formatting import shorten_path
 from ...harness.files.atomic_write import write_atomically
 from ...harness.tools.compose.project.model import TESTS
 from ...harness.tools.compose.scenarios import Target

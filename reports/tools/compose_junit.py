@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ...harness.api.formatting import shorten_path
+from ...harness.api.text.formatting import shorten_path
 from ...harness.tools.compose.summary import Summary
 from ..junit import STATUSES, Case, Status, render_junit
 from .compose_properties import describe_result, list_evidence

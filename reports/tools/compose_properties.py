@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ...harness.antithesis.records import Kind
-from ...harness.api.formatting import format_count, format_seconds, shorten_path
+from ...harness.api.text.formatting import format_count, format_seconds, shorten_path
 from ...harness.tools.compose.antithesis.results import PropertyRow, RunTimeline, list_active
 from ...harness.tools.compose.testing.records import FAULT_MARKER
 

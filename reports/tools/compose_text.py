@@ -13,8 +13,8 @@ from typing import NamedTuple
 import click
 import msgspec
 
-from ...harness.api.formatting import format_count, shorten_path
-from ...harness.api.masking import MASK
+from ...harness.api.text.formatting import format_count, shorten_path
+from ...harness.api.text.masking import MASK
 from ...harness.tools.compose.point_faults import ACTIONS, label_request
 from ...harness.tools.compose.scenarios import FAULT_TYPES, Target
 from ...harness.tools.compose.summary import FindingGroup, PointRow, ScenarioRow, Summary, list_names

@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 from markupsafe import Markup
 
-from ...harness.api.formatting import shorten_path
-from ...harness.api.masking import mask_secrets_in_text
+from ...harness.api.text.formatting import shorten_path
+from ...harness.api.text.masking import mask_secrets_in_text
 from ...harness.files.atomic_write import write_atomically
 from ...harness.tools.explore.results import Exploration
 from ..html import REPORT, _read_report_asset_file, get_jinja_environment

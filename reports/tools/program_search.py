@@ -5,9 +5,9 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
-from ...harness.api.formatting import format_count, shorten_path
-from ...harness.api.masking import mask_secrets_in_text
 from ...harness.api.results import Verdict
+from ...harness.api.text.formatting import format_count, shorten_path
+from ...harness.api.text.masking import mask_secrets_in_text
 from ...harness.files.atomic_write import write_atomically
 from ...harness.run.stored.crash_state import DIRECTORY
 from ...harness.tools.crash_states.programs.findings import read_check_log

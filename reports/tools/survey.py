@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from ...harness.api.errors import UserError
-from ...harness.api.formatting import format_count, shorten_path
+from ...harness.api.text.formatting import format_count, shorten_path
 from ...harness.campaign.ci.suite import OWN_FILE, find_suite_file
 from ...harness.files.first_error import PORT_IN_USE
 from ...harness.tools.explore.cells import BUSY, FAILOVERS, NO_FAILOVER, Cell

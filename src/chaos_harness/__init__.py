@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.fault_kind import FaultKind as FaultKind
     from chaos_harness.harness.api.fault_kind import Parameter as Parameter
     from chaos_harness.harness.api.fault_kind import fault_kinds as fault_kinds
+    from chaos_harness.harness.api.features.variations import Variation as Variation
     from chaos_harness.harness.api.generators import BySlot as BySlot
     from chaos_harness.harness.api.generators import Context as Context
     from chaos_harness.harness.api.generators import Generator as Generator
@@ -80,7 +81,6 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.system import System as System
     from chaos_harness.harness.api.topology import NodeInfo as NodeInfo
     from chaos_harness.harness.api.topology import Topology as Topology
-    from chaos_harness.harness.api.variations import Variation as Variation
     from chaos_harness.harness.api.workload import Client as Client
     from chaos_harness.harness.api.workload import Completion as Completion
     from chaos_harness.harness.api.workload import Invocation as Invocation
@@ -124,7 +124,7 @@ HOMES = {
     "harness.api.impact": "Impact Measure",
     "harness.api.logs": "ReplicatedLog",
     "harness.api.durations": "Pace",
-    "harness.api.variations": "Variation",
+    "harness.api.features.variations": "Variation",
     "harness.api.nemesis": "Nemesis",
     "harness.api.node": "NodeEnvironment NodeEvent",
     "harness.api.results": "Anomaly Blame Result Verdict",

@@ -176,7 +176,7 @@ class _CatalogueLoader:
     def exec_module(self, module: ModuleType) -> None:
         from pathlib import Path
 
-        from .harness.api.catalogue_files import read_catalogue_file
+        from .harness.api.bugs.catalogue_files import read_catalogue_file
 
         content = read_catalogue_file(Path(self._file))
         vars(module).update(
@@ -281,7 +281,7 @@ def _attach_old_member(owner: type[Any], old: str, current: str) -> None:
 
 
 def _guard_members(plugin: type, base: type) -> None:
-    from .harness.api.name_clashes import guard_members
+    from .name_clashes import guard_members
 
     guard_members(plugin, base)
 

@@ -11,14 +11,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple, TypeVar
 
-from ...harness.api.data_files import CORRUPTION_KINDS
+from ...harness.api.bugs.releases import FlawEvidence
+from ...harness.api.diagnosis.wall_time import WallTime
 from ...harness.api.events import Event, Leads
 from ...harness.api.history.history import History
+from ...harness.api.injection.data_files import CORRUPTION_KINDS
+from ...harness.api.injection.request_delay import ALL_REQUESTS, REQUEST_DELAY
 from ...harness.api.node import NodeEvent
-from ...harness.api.releases import FlawEvidence
-from ...harness.api.request_delay import ALL_REQUESTS, REQUEST_DELAY
 from ...harness.api.results import Anomaly
-from ...harness.api.wall_time import WallTime
 from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
 from ..broker.coordination.coordinator_log import OFFSETS, compute_coordinator_partition
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired

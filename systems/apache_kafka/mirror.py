@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from ...harness.api.disk_settings import DISK_IMAGE_MOUNT
-from ...harness.api.releases import ModelledRun
+from ...harness.api.bugs.releases import ModelledRun
+from ...harness.api.config.disk_settings import DISK_IMAGE_MOUNT
 from .placement import format_assignments
 from .settings import ASSIGNMENT, CONTROLLERS, ROLES, TIMERS
 from .versions import MIN_SEGMENT_BYTES, read_release

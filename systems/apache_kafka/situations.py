@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from ...harness.api.events import Event, Holds, Leads, decode_event, index_event_classes_by_kind
+from ...harness.api.features.roles import RoleTracker
 from ...harness.api.node import NodeEvent
-from ...harness.api.roles import RoleTracker
 from ..broker.coordination.coordinator_log import OFFSETS, TRANSACTIONS
 from ..broker.observation import situations as bundled
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from ...harness.api.bugs.releases import FlawEvidence, ModelledRun
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError
 from ...harness.api.events import Event
@@ -13,12 +14,11 @@ from ...harness.api.expiry import Expiry
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.history.history import History
 from ...harness.api.node import NodeEvent
-from ...harness.api.releases import FlawEvidence, ModelledRun
 from ...harness.api.results import Anomaly
 from ...harness.api.settings import Value
 from ...harness.api.system import Change
+from ...harness.api.text.versions import Version
 from ...harness.api.topology import NodeInfo, Topology
-from ...harness.api.versions import Version
 from ...harness.api.workload import RealDefaults
 from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem

@@ -14,10 +14,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations
 from typing import Any
 
+from ...harness.api.bugs.releases import FlawEvidence
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
 from ...harness.api.node import NodeEvent
-from ...harness.api.releases import FlawEvidence
 from ...harness.api.results import Anomaly
 from ..broker.coordination.coordinator_log import OFFSETS, compute_coordinator_partition
 from ..broker.releases import RELEASES

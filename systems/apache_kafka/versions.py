@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...harness.api.errors import UserError
-from ...harness.api.versions import Version, parse_version
+from ...harness.api.text.versions import Version, parse_version
 from ..broker.releases import RELEASES, list_fixed_settings, validate_fixed_settings
 from .settings import JARS
 

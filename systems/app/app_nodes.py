@@ -7,10 +7,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...harness.api.app_input import is_http_input
-from ...harness.api.catalogue import Entry
-from ...harness.api.client_steps import COMMIT
+from ...harness.api.bugs.catalogue import Entry
+from ...harness.api.clients.client_steps import COMMIT
 from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.config.app_input import is_http_input
 from ...harness.api.errors import UserError
 from ...harness.api.history.history import History
 from ...harness.api.node import NodeEnvironment, NodeEvent

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from aiokafka import AIOKafkaConsumer, TopicPartition
 
-from ...harness.api.app_input import get_input_topics
+from ...harness.api.config.app_input import get_input_topics
 from ...harness.api.node import NodeEnvironment
 from ...harness.tools.app.endpoints import get_output_topics
 from ..clients.kafka.admin import find_consumer_groups_reading_topics, open_admin_client

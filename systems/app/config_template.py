@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ...harness.api.errors import UserError
-from ...harness.api.masking import (
+from ...harness.api.text.masking import (
     mask_secrets_in_config_file,
     mask_values_with_secret_names,
     register_file_secrets,

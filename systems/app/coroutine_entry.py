@@ -22,8 +22,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from ...harness.api.app_input import is_http_input
-from ...harness.api.client_activity import EXIT_MARK
+from ...harness.api.clients.client_activity import EXIT_MARK
+from ...harness.api.config.app_input import is_http_input
 from ...harness.api.errors import UserError, find_user_line_in_traceback
 from ...harness.api.node import Address, NodeEnvironment
 from ...harness.client_log import CURRENT_HOST

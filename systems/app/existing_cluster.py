@@ -13,7 +13,7 @@ from ...harness.api import registry
 from ...harness.api.cluster import Cluster
 from ...harness.api.errors import UserError
 from ...harness.api.events import find_event_classes_in_module
-from ...harness.api.external_server import ExternalServer
+from ...harness.api.features.external_server import ExternalServer
 from ...harness.api.node import Address, NodeEvent, NodeProgram
 from ...harness.api.settings import Scope
 from ...harness.api.system import ClusterView, RoleUnknownError

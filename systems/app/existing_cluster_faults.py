@@ -18,8 +18,8 @@ from pathlib import Path
 import msgspec
 
 from ...harness.api.errors import UserError
-from ...harness.api.external_server import OTHER_HOST_PLACEHOLDER, ExternalServer
-from ...harness.api.masking import register_secrets_found_in_text
+from ...harness.api.features.external_server import OTHER_HOST_PLACEHOLDER, ExternalServer
+from ...harness.api.text.masking import register_secrets_found_in_text
 from ...harness.files.text import read_toml
 
 

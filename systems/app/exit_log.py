@@ -7,8 +7,8 @@ import os
 import stat
 from pathlib import Path
 
-from ...harness.api.client_activity import EXIT_MARK
-from ...harness.api.masking import mask_by_pattern
+from ...harness.api.clients.client_activity import EXIT_MARK
+from ...harness.api.text.masking import mask_by_pattern
 from ...harness.files.log_tail import select_last_lines
 
 LINES_SHOWN = 8

@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import socket
 
-from ...harness.api.client_steps import COMMIT, FETCH
+from ...harness.api.clients.client_steps import COMMIT, FETCH
 from ...harness.api.errors import UserError
 from ...harness.api.node import Address, NodeEnvironment
 from ...harness.tools.app.http_input import NOT_LISTENING_HEADER, READY_PATH

@@ -17,8 +17,8 @@ from typing import Any
 from kio.schema.errors import ErrorCode
 from kio.schema.metadata.v12.request import MetadataRequest
 
-from ...harness.api.app_input import get_input_topics, is_http_input
-from ...harness.api.client_activity import EXIT_MARK
+from ...harness.api.clients.client_activity import EXIT_MARK
+from ...harness.api.config.app_input import get_input_topics, is_http_input
 from ...harness.api.node import Address, NodeEnvironment
 from ...harness.nodes.end_with_parent import (
     become_subreaper,

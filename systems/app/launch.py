@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...harness.api.app_input import is_http_input
+from ...harness.api.config.app_input import is_http_input
 from ...harness.api.errors import UserError
 from ...harness.tools.app import endpoints as places_of
 from ...harness.tools.app.endpoints import OutputKind, get_output_file_path_of_instance, get_output_kind

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...harness.api.versions import Version
+from ...harness.api.text.versions import Version
 from .releases import RELEASES
 
 

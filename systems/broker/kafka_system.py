@@ -6,19 +6,19 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
+from ...harness.api.clients.libraries import check_versions
 from ...harness.api.cluster import Cluster
+from ...harness.api.config.real_defaults import has_extended_defaults, has_real_defaults
 from ...harness.api.durations import Pace
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Expiry
-from ...harness.api.libraries import check_versions
+from ...harness.api.features.variations import Variation
 from ...harness.api.logs import ReplicatedLog
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.real_defaults import has_extended_defaults, has_real_defaults
 from ...harness.api.settings import Value
 from ...harness.api.standard_failures import StandardFailure
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
-from ...harness.api.variations import Variation
 from ..clients.kafka.request_faults import choose_request_defaults, validate_request_types
 from ..clients.kafka.wire.error_injection import KafkaErrorInjector
 from ..clients.kafka.wire.request_matching import REQUEST_MATCHERS

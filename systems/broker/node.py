@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
-from ...harness.api.abstract_state import expose_state
+from ...harness.api.features.abstract_state import expose_state
 from ...harness.api.node import NodeEnvironment
 from ..clients.kafka.wire.channel import Channel, create_peer_channel
 from ..log_dir import with_failure_reports

@@ -10,8 +10,8 @@ from typing import Any
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.quantities import DAY_MS
 from ...harness.api.results import Blame
+from ...harness.api.text.quantities import DAY_MS
 from ..clients.kafka.guarantees import list_consumer_costs, list_isolation_costs, list_producer_costs
 
 REPLICATED_DATA_LOSS = (Cause.GONE, "lso-stuck", "consumer-stuck")

@@ -7,11 +7,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...harness.api.catalogue_files import load_releases
+from ...harness.api.bugs.catalogue_files import load_releases
+from ...harness.api.bugs.releases import ALL_FLAWS
 from ...harness.api.errors import UserError
-from ...harness.api.releases import ALL_FLAWS
 from ...harness.api.settings import Scope
-from ...harness.api.versions import Version
+from ...harness.api.text.versions import Version
 from .catalogue import CATALOGUE
 
 RELEASES = load_releases(f"{__package__}.catalogue", "differences", CATALOGUE)

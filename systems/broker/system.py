@@ -6,19 +6,19 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from ...harness.api.abstract_state import StateModel
-from ...harness.api.catalogue import Entry, get_injectable_bugs
+from ...harness.api.bugs.catalogue import Entry, get_injectable_bugs
+from ...harness.api.bugs.releases import FlawEvidence
 from ...harness.api.cluster import Cluster
+from ...harness.api.config.real_defaults import has_extended_defaults, has_real_defaults
 from ...harness.api.errors import UserError
 from ...harness.api.events import ProtocolViolation, find_event_classes_in_module
+from ...harness.api.features.abstract_state import StateModel
 from ...harness.api.history.history import History
 from ...harness.api.node import NodeEvent, NodeProgram
-from ...harness.api.real_defaults import has_extended_defaults, has_real_defaults
-from ...harness.api.releases import FlawEvidence
 from ...harness.api.results import Anomaly
 from ...harness.api.settings import Setting, Value
+from ...harness.api.text.versions import Version
 from ...harness.api.topology import NodeInfo, Topology
-from ...harness.api.versions import Version
 from ..clients.kafka.request_faults import LATE_REQUEST, LATE_SENDER
 from ..clients.kafka.settings import DETECT_TRUNCATION
 from ..clients.kafka.wire.message_kinds import REQUESTS, RESPONSES

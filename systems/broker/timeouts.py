@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...harness.api.config.node_times import START_TIME, STOP_TIME
+from ...harness.api.config.real_defaults import DEFAULTS, has_real_defaults
 from ...harness.api.durations import MAX_DIVISOR, USUAL_TIMEOUT_MS, Pace, derive_waits, divide_timeouts
 from ...harness.api.errors import UserError
-from ...harness.api.node_times import START_TIME, STOP_TIME
-from ...harness.api.real_defaults import DEFAULTS, has_real_defaults
 from ...harness.api.settings import Scope, Value
 from .releases import RELEASES
 

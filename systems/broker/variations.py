@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from ...harness.api.features.variations import Variation
 from ...harness.api.settings import Value
-from ...harness.api.variations import Variation
 from .releases import RELEASES
 from .timeouts import DIVISOR, PROFILE
 

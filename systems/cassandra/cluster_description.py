@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ...harness.api.errors import UserError
-from ...harness.api.masking import mask_secrets_in_text, register_secret_for_masking
+from ...harness.api.text.masking import mask_secrets_in_text, register_secret_for_masking
 
 DEFAULT_PORT = 9042
 TIMEOUT_S = 10

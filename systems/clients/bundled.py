@@ -9,9 +9,9 @@ from typing import Any, ClassVar, NamedTuple
 
 from ...harness.adapters.external_system import ExternalSystem
 from ...harness.api import registry
-from ...harness.api.blame import fill_default_settings
+from ...harness.api.clients.pinning import restrict_cluster
 from ...harness.api.cluster import Cluster
-from ...harness.api.pinning import restrict_cluster
+from ...harness.api.diagnosis.blame import fill_default_settings
 from ...harness.api.wire_protocol import WireProtocol
 
 _ADAPTER_HINT = re.compile(r" \((if|the login) [^()]*\)")

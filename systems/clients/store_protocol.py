@@ -11,11 +11,11 @@ from typing import Any
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import DefiniteFailure, Indeterminate
+from ...harness.api.clients.pinning import restrict_cluster
 from ...harness.api.cluster import Cluster
 from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
 from ...harness.api.permitted_anomalies import Cost, Strain
-from ...harness.api.pinning import restrict_cluster
 from ...harness.api.wire_protocol import (
     LEADER_ROLES,
     PROBE_HOST,

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from ...harness.api.client_reports import ImpossibleReply, report_reply
+from ...harness.api.clients.client_reports import ImpossibleReply, report_reply
 
 CODEC_ERRORS = (
     ValueError,

@@ -14,7 +14,7 @@ from typing import Any
 from ...harness.adapters.external_system import POLL_S
 from ...harness.api.capabilities import DefiniteFailure
 from ...harness.api.cluster import Cluster, Evidence
-from ...harness.api.storage_checks import ReplicaDigest
+from ...harness.api.features.storage_checks import ReplicaDigest
 from ..clients.etcd.gateway import ErrorResponse, Gateway, encode_base64
 from ..clients.etcd.kv_service import KvService
 from ..clients.etcd.status import parse_role

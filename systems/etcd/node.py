@@ -10,7 +10,7 @@ import msgspec
 
 from ...harness.api.node import Address
 from ...harness.api.node_process import NodeFile
-from ...harness.api.versions import parse_numbers
+from ...harness.api.text.versions import parse_numbers
 from ...harness.nodes.external import POLL_TIMEOUT_S, detect_version
 from ..clients.etcd.gateway import Gateway, encode_base64
 from ..clients.etcd.status import parse_role

@@ -10,8 +10,8 @@ from ...harness.adapters.single_leader import SingleLeaderSystem
 from ...harness.api.cluster import Cluster, Evidence
 from ...harness.api.errors import UserError
 from ...harness.api.failures import IntentionalExit
+from ...harness.api.features.storage_checks import ReplicaDigest
 from ...harness.api.settings import Scope, Setting, Value
-from ...harness.api.storage_checks import ReplicaDigest
 from ...harness.api.system import Change
 from ...harness.api.topology import NodeInfo, Topology
 from ...harness.nodes.faketime import SETTING as FAKETIME

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from ...harness.api.cluster import Cluster
-from ...harness.api.credentials import Credentials
+from ...harness.api.config.credentials import Credentials
 from ..clients.session import Session
 from ..clients.sharding.cached import CachedRegister, Entry
 from ..clients.sharding.sessions import ShardedSessions

@@ -8,7 +8,7 @@ from typing import Any
 from ...harness.adapters.homogeneous import HomogeneousSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster
-from ...harness.api.credentials import AUTH
+from ...harness.api.config.credentials import AUTH
 from ...harness.api.probes import choose_probe_keys
 from ...harness.api.settings import Scope
 from ...harness.api.topology import NodeInfo

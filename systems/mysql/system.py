@@ -9,7 +9,7 @@ from typing import Any
 from ...harness.adapters.external_system import POLL_S
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster
-from ...harness.api.credentials import AUTH
+from ...harness.api.config.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Value

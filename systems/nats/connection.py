@@ -10,7 +10,7 @@ import nats.errors
 from nats.aio.client import Client
 
 from ...harness.api.capabilities import DefiniteFailure, Indeterminate
-from ...harness.api.credentials import Credentials
+from ...harness.api.config.credentials import Credentials
 from ...harness.api.node import Address
 from . import ADMIN
 

@@ -12,14 +12,14 @@ from ...harness.adapters.homogeneous import HomogeneousSystem
 from ...harness.adapters.single_leader import SingleLeaderSystem
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
-from ...harness.api.credentials import AUTH
+from ...harness.api.config.credentials import AUTH
 from ...harness.api.errors import UserError
-from ...harness.api.formatting import format_count
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.system import Change
+from ...harness.api.text.formatting import format_count
+from ...harness.api.text.versions import parse_numbers
 from ...harness.api.topology import NodeInfo, Topology
-from ...harness.api.versions import parse_numbers
 from . import DISTRIBUTION, MONITOR, ROUTE
 from .events import State
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from ...harness.api.anomalies import Cause
 from ...harness.api.cluster import Cluster, Evidence
-from ...harness.api.credentials import AUTH
+from ...harness.api.config.credentials import AUTH
 from ...harness.api.errors import UserError
 from ...harness.api.failures import IntentionalExit
 from ...harness.api.node import NodeEvent

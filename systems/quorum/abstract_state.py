@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from ...harness.api.abstract_state import Feature, NodeState
+from ...harness.api.features.abstract_state import Feature, NodeState
 from ...harness.api.node import NodeEvent
 
 

@@ -16,8 +16,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ...harness.api.formatting import join_names_as_english_list
 from ...harness.api.node import NodeEnvironment
+from ...harness.api.text.formatting import join_names_as_english_list
 from .errors import Timeout, Unavailable
 from .events import (
     AdditionForwarded,

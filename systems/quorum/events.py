@@ -21,7 +21,7 @@ from ...harness.api.events import (
     StateReloaded,
     ValueStored,
 )
-from ...harness.api.formatting import join_names_as_english_list
+from ...harness.api.text.formatting import join_names_as_english_list
 from ..raft.votes import Vote
 
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable
 
-from ...harness.api.formatting import join_names_as_english_list
 from ...harness.api.node import NodeEnvironment
+from ...harness.api.text.formatting import join_names_as_english_list
 from .events import AdditionCounted, HintStored, SiblingsMet
 from .messages import Found, Read, Store, Stored, Update
 from .storage import Storage

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ...harness.api.real_defaults import DEFAULTS
+from ...harness.api.config.real_defaults import DEFAULTS
 from ...harness.api.settings import Ignored, Scope, Setting, Value, ignored_unless
 
 store = Scope("store")

@@ -6,16 +6,16 @@ import contextlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from ...harness.api.abstract_state import StateModel
-from ...harness.api.catalogue import Entry, get_injectable_bugs
+from ...harness.api.bugs.catalogue import Entry, get_injectable_bugs
 from ...harness.api.cluster import Cluster, Evidence
+from ...harness.api.config.node_times import START_TIME, STOP_TIME
+from ...harness.api.config.real_defaults import has_real_defaults
 from ...harness.api.events import ProtocolViolation, find_event_classes_in_module
 from ...harness.api.expiry import Expiry
+from ...harness.api.features.abstract_state import StateModel
 from ...harness.api.node import NodeEvent, NodeProgram
-from ...harness.api.node_times import START_TIME, STOP_TIME
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.probes import choose_probe_keys
-from ...harness.api.real_defaults import has_real_defaults
 from ...harness.api.settings import Setting, Value
 from ...harness.api.standard_failures import StandardFailure
 from ...harness.api.system import Change, ClusterView, System

@@ -12,8 +12,8 @@ from collections.abc import Callable, Collection, Sequence
 from itertools import pairwise
 
 from ...harness.api.events import Event, ProtocolViolation, decode_event, index_event_classes_by_kind
-from ...harness.api.formatting import join_names_as_english_list
 from ...harness.api.node import NodeEvent
+from ...harness.api.text.formatting import join_names_as_english_list
 from ..raft.votes import find_vote_violation
 from .events import (
     AdditionCounted,

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from ...harness.api.errors import UserError
-from ...harness.api.versions import parse_numbers
+from ...harness.api.text.versions import parse_numbers
 from ...harness.nodes.distributions import CondaPackage, Distribution
 
 DEBIAN = Path("/usr/lib/rabbitmq")

@@ -8,7 +8,7 @@ from typing import Any
 from ...harness.adapters.peer_membership import PeerMembershipSystem, VisiblePeers
 from ...harness.api import registry
 from ...harness.api.cluster import Cluster
-from ...harness.api.credentials import AUTH
+from ...harness.api.config.credentials import AUTH
 from ...harness.api.events import Leads
 from ...harness.api.settings import Scope, Value
 from ...harness.api.topology import NodeInfo

@@ -11,8 +11,8 @@ from typing import Any
 from msgspec import json
 
 from ...harness.api.capabilities import DefiniteFailure
+from ...harness.api.clients.pinning import restrict_cluster
 from ...harness.api.cluster import Cluster
-from ...harness.api.pinning import restrict_cluster
 from ..clients.redis.commands import CounterCommands, KeyValueCommands, SetCommands
 from ..clients.redis.connection import DEFINITE_ERROR_PREFIXES, run_command_on_new_connection
 from ..clients.redis.routing import DirectClient, Routing

@@ -14,13 +14,13 @@ import pytest
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import Cause
-from chaos_harness.harness.api.blame import assign_blame_to_anomalies
-from chaos_harness.harness.api.catalogue import (
+from chaos_harness.harness.api.bugs.catalogue import (
     Entry,
     make_run_spec_with_random_faults,
     make_scripted_spec,
 )
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.results import Anomaly, Blame

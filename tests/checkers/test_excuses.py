@@ -11,14 +11,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import make_scripted_spec
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.failures import Failure
 from chaos_harness.harness.api.fault_kind import get_fault_kind
 from chaos_harness.harness.api.history.history import History, read_history
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
-from chaos_harness.harness.api.quantities import DAY_MS
 from chaos_harness.harness.api.results import Anomaly
+from chaos_harness.harness.api.text.quantities import DAY_MS
 from chaos_harness.harness.explain.timeline import add_server_events
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.execution.execute import execute_spec

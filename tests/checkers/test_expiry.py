@@ -8,7 +8,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History, HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS
-from chaos_harness.harness.api.quantities import DAY_MS
+from chaos_harness.harness.api.text.quantities import DAY_MS
 from tests.seeds import examples
 
 P, TABLE = "orders/0", "table/0"

@@ -6,9 +6,9 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.symptoms import SECONDARY, drop_symptoms
 from chaos_harness.harness.api.history.history import History, read_history
 from chaos_harness.harness.api.results import Anomaly
-from chaos_harness.harness.api.symptoms import SECONDARY, drop_symptoms
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 HISTORIES = Path(__file__).parent / "histories" / "log"

@@ -6,9 +6,9 @@ import pytest
 from told import told
 
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.symptoms import SECONDARY, drop_symptoms_across
 from chaos_harness.harness.api.history.history import build_history, read_history
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict, add_violations
-from chaos_harness.harness.api.symptoms import SECONDARY, drop_symptoms_across
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 HERE = Path(__file__).parent

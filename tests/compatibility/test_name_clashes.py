@@ -84,7 +84,7 @@ def test_attribute_with_the_name_of_a_new_member_stays_the_plugins_own(base):
 @pytest.mark.parametrize("group", ["checkers", "nemeses", "workloads", "systems", "protocols", "backends"])
 @pytest.mark.long
 def test_every_override_of_a_bundled_plugin_would_be_used(group):
-    from chaos_harness.harness.api.name_clashes import _fits
+    from chaos_harness.name_clashes import _fits
 
     for title, plugin in registry.load_available(group):
         base = next(base for base in BASES if isinstance(base, type) and base in type(plugin).__mro__)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from chaos_harness.harness.api.quantities import DAY_MS
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.api.text.quantities import DAY_MS
 from chaos_harness.harness.run.execution.execute import execute_spec
 
 pytestmark = pytest.mark.long

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.catalogue import make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import make_scripted_spec
 from chaos_harness.harness.api.history.history import read_history
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec

@@ -12,10 +12,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.hit_rate import HitRate
 from chaos_harness.harness.api.results import Blame, Verdict
 from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.hit_rate import HitRate
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from chaos_harness.harness.cli import replay_costs, replay_finding
 from chaos_harness.harness.run.planning.plan import resolve_plan

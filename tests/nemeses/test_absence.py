@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.expiry import PARTIES, Expiry
-from chaos_harness.harness.api.quantities import DAY_MS
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.api.text.quantities import DAY_MS
 from chaos_harness.harness.api.topology import NodeInfo, Topology
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.nemeses.absence import Absence

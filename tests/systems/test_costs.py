@@ -9,7 +9,7 @@ import pytest
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import TABLE, Cause
-from chaos_harness.harness.api.catalogue import Entry
+from chaos_harness.harness.api.bugs.catalogue import Entry
 from chaos_harness.harness.api.permitted_anomalies import Cost, Strain
 
 WRONG = [

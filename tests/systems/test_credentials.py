@@ -17,7 +17,7 @@ import pytest
 
 import chaos_harness
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.credentials import Credentials, generate_secrets, require_login
+from chaos_harness.harness.api.config.credentials import Credentials, generate_secrets, require_login
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.nodes.external import check_required_executables
 from tests.command_line import invoke
@@ -104,7 +104,7 @@ def test_auto_requires_a_login_only_from_bundled_clients():
 
 
 def test_secrets_differ_between_runs(monkeypatch):
-    monkeypatch.setattr("chaos_harness.harness.api.masking._seen", set())
+    monkeypatch.setattr("chaos_harness.harness.api.text.masking._seen", set())
     first, second, auto = (
         Credentials.from_config(generate_secrets(object(), {"server.auth": auth}))
         for auth in ("required", "required", "auto")

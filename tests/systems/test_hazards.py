@@ -9,7 +9,7 @@ from markupsafe import Markup
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import get_anomaly_definition
-from chaos_harness.harness.api.blame import fill_default_settings
+from chaos_harness.harness.api.diagnosis.blame import fill_default_settings
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.hazards import list_costs, list_hazards

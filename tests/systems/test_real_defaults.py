@@ -2,10 +2,10 @@
 
 import pytest
 
-from chaos_harness.harness.api.real_defaults import compare_defaults
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.checking.impact import compare_defaults
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 

@@ -10,7 +10,7 @@ import pytest
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.capabilities import DefiniteFailure
-from chaos_harness.harness.api.credentials import Credentials
+from chaos_harness.harness.api.config.credentials import Credentials
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.api.permitted_anomalies import Strain
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults

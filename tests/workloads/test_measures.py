@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.blame import fill_default_settings
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import fill_default_settings
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.impact import MAX_MEASURES

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.blame import fill_default_settings
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import fill_default_settings
 from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.workload import Workload

@@ -9,7 +9,7 @@ import contextlib
 from collections.abc import Callable, Collection
 from typing import Any
 
-from ...harness.api.client_activity import ClientActivity
+from ...harness.api.clients.client_activity import ClientActivity
 from ...harness.api.workload import Test
 
 PROBE_HOST = "health-probe"

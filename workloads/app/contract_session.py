@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 from aiokafka.partitioner import murmur2
 
-from ...harness.api.app_input import get_input_topics
 from ...harness.api.capabilities import Record
+from ...harness.api.config.app_input import get_input_topics
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
 from ...harness.tools.app import endpoints

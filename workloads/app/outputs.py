@@ -25,8 +25,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.capabilities import Log, TopicPartition
+from ...harness.api.config.app_input import get_input_topics, is_http_input
 from ...harness.api.errors import UserError
 from ...harness.api.workload import Completion, Invocation, Test, ok
 from ...harness.tools.app.committed_offsets import compute_min_committed_offsets

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...harness.api.client_activity import REFUSED, ClientActivity, Committed, Read, Wrote
+from ...harness.api.clients.client_activity import REFUSED, ClientActivity, Committed, Read, Wrote
 from ...harness.api.errors import UserError
 from ...harness.api.node import NodeEvent
 

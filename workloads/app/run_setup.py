@@ -9,9 +9,9 @@ from typing import Any
 
 from aiokafka.partitioner import murmur2
 
-from ...harness.api.app_input import get_input_topics
 from ...harness.api.capabilities import Log
-from ...harness.api.client_activity import ClientActivity
+from ...harness.api.clients.client_activity import ClientActivity
+from ...harness.api.config.app_input import get_input_topics
 from ...harness.api.workload import Test
 from ...harness.tools.app.endpoints import get_output_topics, search_path_hint
 from ...harness.tools.app.setup_topics import (

@@ -18,9 +18,9 @@ from contextlib import asynccontextmanager, nullcontext
 from itertools import groupby
 from typing import Any
 
-from ...harness.api.app_input import get_input_topics, is_http_input
 from ...harness.api.capabilities import Log, Producer, TopicPartition
-from ...harness.api.client_activity import EXIT_MARK, ClientActivity
+from ...harness.api.clients.client_activity import EXIT_MARK, ClientActivity
+from ...harness.api.config.app_input import get_input_topics, is_http_input
 from ...harness.api.errors import UserError
 from ...harness.api.generators import BySlot, Generator, Phases, Repeat, Until
 from ...harness.api.pacer import PacedRun, RunPacer

@@ -22,14 +22,14 @@ from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, Producer, TopicPartition
 from ...harness.api.checker import CheckContext
+from ...harness.api.config.grace_periods import GracePeriods
+from ...harness.api.config.log_settings import CONTRACT_SETTINGS
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat
-from ...harness.api.grace_periods import GracePeriods
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
 from ...harness.api.impact import Measure
-from ...harness.api.log_settings import CONTRACT_SETTINGS
 from ...harness.api.results import Result
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, info, ok

@@ -22,11 +22,11 @@ from typing import Any
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.checker import CheckContext
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
-from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Setting

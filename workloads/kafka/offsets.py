@@ -15,9 +15,9 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, TopicPartition
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Once, Phases, Rate, Repeat
-from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, ok
 from .operations.draining import WriteUntilSuccess

@@ -12,9 +12,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Log, TopicPartition
-from ...harness.api.expiry import Party
-from ...harness.api.generators import BySlot, Generator, Rate
-from ...harness.api.log_settings import (
+from ...harness.api.config.log_settings import (
     BEYOND_END,
     CONTRACT_SETTINGS,
     FINAL_PROGRESS,
@@ -23,6 +21,8 @@ from ...harness.api.log_settings import (
     PADDING,
     VARIED_FETCHES,
 )
+from ...harness.api.expiry import Party
+from ...harness.api.generators import BySlot, Generator, Rate
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Setting, Value

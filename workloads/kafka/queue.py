@@ -26,9 +26,9 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, DefiniteFailure, Log, Record, TopicPartition
+from ...harness.api.config.log_settings import CONTRACT_SETTINGS, RETRIED_COMMITS
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat, Stateless, Wait
-from ...harness.api.log_settings import CONTRACT_SETTINGS, RETRIED_COMMITS
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from .operations.draining import BacklogDrain, WriteUntilSuccess

@@ -32,12 +32,12 @@ import msgspec
 
 from ...harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ...harness.api.checker import CheckContext
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, RETRIED_COMMITS
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait, get_shrunk_ms
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
-from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS, RETRIED_COMMITS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame, Result
 from ...harness.api.settings import Scope, Setting, Value

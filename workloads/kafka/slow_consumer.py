@@ -16,11 +16,11 @@ from typing import Any
 
 from ...harness.api.capabilities import Log
 from ...harness.api.checker import CheckContext
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
 from ...harness.api.history.history import History
 from ...harness.api.impact import Measure
-from ...harness.api.log_settings import BEYOND_END, CONTRACT_SETTINGS
 from ...harness.api.results import Result
 from ...harness.api.settings import Setting
 from ...harness.api.workload import Client, Test

@@ -29,10 +29,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, Fenced, Log, Producer, TopicPartition
-from ...harness.api.errors import UserError
-from ...harness.api.expiry import Party
-from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
-from ...harness.api.log_settings import (
+from ...harness.api.config.log_settings import (
     BEYOND_END,
     CONTRACT_SETTINGS,
     FINAL_PROGRESS,
@@ -41,9 +38,12 @@ from ...harness.api.log_settings import (
     PADDING,
     VARIED_FETCHES,
 )
+from ...harness.api.errors import UserError
+from ...harness.api.expiry import Party
+from ...harness.api.features.variations import Variation
+from ...harness.api.generators import Context, Generator, Phases, Rate, Wait
 from ...harness.api.settings import Scope, Setting, Value
 from ...harness.api.topology import Topology
-from ...harness.api.variations import Variation
 from ...harness.api.workload import Client, Completion, Invocation, Test, fail, info, ok
 from ..witnesses import WITNESS_SHARE
 from .eos.ownership import IDLE_MS, Hazards, Ownership

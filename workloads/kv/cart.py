@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, Sets, Siblings
-from ...harness.api.client_reports import report_if_bug
+from ...harness.api.clients.client_reports import report_if_bug
 from ...harness.api.generators import Context, Generator, Rate
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame

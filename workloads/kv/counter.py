@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Counters, DefiniteFailure, KeyValue
-from ...harness.api.client_reports import report_if_bug
+from ...harness.api.clients.client_reports import report_if_bug
 from ...harness.api.errors import UserError
 from ...harness.api.generators import Context, Generator, Rate
 from ...harness.api.permitted_anomalies import Cost, Strain

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.capabilities import DefiniteFailure, KeyValue
-from ...harness.api.client_reports import report_if_bug
+from ...harness.api.clients.client_reports import report_if_bug
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.settings import Setting

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import MicroOperation, Transactions
-from ...harness.api.client_reports import report_reply
+from ...harness.api.clients.client_reports import report_reply
 from ...harness.api.generators import UNTHROTTLED, Context, Generator, Rate, Wait
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.workload import Client, Completion, Invocation, RealDefaults, Test, Workload, ok

@@ -10,7 +10,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
-from ....harness.api.client_activity import ClientActivity, Read
+from ....harness.api.clients.client_activity import ClientActivity, Read
 from ....harness.tools.app.comparison import Input
 from ..final_reads import Observations
 

@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
-from ....harness.api.client_activity import ClientActivity
+from ....harness.api.clients.client_activity import ClientActivity
 from ....harness.api.node import NodeEvent
 from ....harness.histories.analysis.fault_intervals import Outage
 from ....harness.tools.app.matching import OutputRecord

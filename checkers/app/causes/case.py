@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from ....harness.api.client_activity import Committed, Read, SentWithoutAcks, Wrote
+from ....harness.api.clients.client_activity import Committed, Read, SentWithoutAcks, Wrote
 from ....harness.api.results import TimelineEntry
 from ....harness.histories.analysis.fault_intervals import Outage
 from ....harness.histories.analysis.timeline import RankedEntry

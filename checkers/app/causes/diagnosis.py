@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from ....harness.api.advice import Advice
-from ....harness.api.app_input import is_http_input
-from ....harness.api.formatting import format_seconds
+from ....harness.api.config.app_input import is_http_input
+from ....harness.api.text.formatting import format_seconds
 from ....harness.tools.app.by_topic import parse_expected_outputs_per_input
 from ....harness.tools.app.comparison import (
     DOUBLED,

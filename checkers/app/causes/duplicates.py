@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from ....harness.api.client_activity import SOON_NS, Committed, Wrote
-from ....harness.api.formatting import format_seconds
+from ....harness.api.clients.client_activity import SOON_NS, Committed, Wrote
+from ....harness.api.text.formatting import format_seconds
 from ....harness.tools.app.comparison import Input, Output
 from .case import Books, Case
 from .entries import Entry, Write, get_topic

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from ....harness.api.client_activity import ClientActivity, Wrote
+from ....harness.api.clients.client_activity import ClientActivity, Wrote
 from ....harness.tools.app.comparison import Input, Output
 from .run import Run
 

@@ -15,8 +15,8 @@ from functools import cached_property
 
 import msgspec
 
-from ....harness.api.client_activity import ClientActivity, Read
-from ....harness.api.formatting import format_seconds
+from ....harness.api.clients.client_activity import ClientActivity, Read
+from ....harness.api.text.formatting import format_seconds
 from ....harness.tools.app.comparison import Input
 from ..aggregates.external import find_redeliveries, group_inputs_by_key
 from ..final_reads import Observations

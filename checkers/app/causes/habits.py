@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from statistics import median
 
-from ....harness.api.client_activity import Committed, PartitionsAssigned
+from ....harness.api.clients.client_activity import Committed, PartitionsAssigned
 from .ledger import Commit, Coverage, Ledger
 
 SUMMARY = "commit-summary"

@@ -13,7 +13,12 @@ from itertools import accumulate, pairwise
 
 import msgspec
 
-from ....harness.api.client_activity import REVOKE_WINDOW_NS, Committed, GotOffsets, PartitionsAssigned
+from ....harness.api.clients.client_activity import (
+    REVOKE_WINDOW_NS,
+    Committed,
+    GotOffsets,
+    PartitionsAssigned,
+)
 from ....harness.tools.app.comparison import Input
 from .entries import Entry, Write
 from .reads import UNKNOWN_END, Fetch, Start, list_fetches

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 
-from ....harness.api.client_activity import SentWithoutAcks, SequenceReused, Wrote
-from ....harness.api.formatting import format_seconds
+from ....harness.api.clients.client_activity import SentWithoutAcks, SequenceReused, Wrote
 from ....harness.api.history.ops import Operation
+from ....harness.api.text.formatting import format_seconds
 from ....harness.tools.app.calls import SinkFailure
 from ....harness.tools.app.comparison import Input
 from ....harness.tools.app.input_ids import find_input_ids_in_text

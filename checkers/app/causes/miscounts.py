@@ -16,7 +16,7 @@ from itertools import accumulate, pairwise
 
 import msgspec
 
-from ....harness.api.client_activity import ClientActivity, Fetched, Read, Wrote
+from ....harness.api.clients.client_activity import ClientActivity, Fetched, Read, Wrote
 from ....harness.tools.app.comparison import Input
 from ..aggregates.totals import Total
 

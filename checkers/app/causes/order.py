@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ....harness.api.formatting import format_seconds
+from ....harness.api.text.formatting import format_seconds
 from .case import Books, Case
 from .entries import Entry
 from .ledger import Ledger

@@ -9,7 +9,7 @@ from typing import Literal
 
 import msgspec
 
-from ....harness.api.client_activity import SOON_NS, Fetched, PartitionsAssigned
+from ....harness.api.clients.client_activity import SOON_NS, Fetched, PartitionsAssigned
 from .run import Run
 
 Reason = Literal["new", "rebalance", "seek"]

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
 from itertools import pairwise
 
-from ....harness.api.client_activity import ClientActivity, Committed, PartitionsAssigned
+from ....harness.api.clients.client_activity import ClientActivity, Committed, PartitionsAssigned
 from ....harness.api.node import NodeEvent
 from ....harness.histories.analysis.fault_intervals import Outage
 from ..explain.instances import EXITED, STARTED

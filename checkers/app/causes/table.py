@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from ....harness.api.advice_rows import StepRow
+from ....harness.api.advice import StepRow
 
 
 class Cause(msgspec.Struct, frozen=True, eq=False, kw_only=True, forbid_unknown_fields=True):

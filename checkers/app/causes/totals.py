@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
 
-from ....harness.api.client_activity import Fetched, Read, Wrote
-from ....harness.api.formatting import format_seconds
+from ....harness.api.clients.client_activity import Fetched, Read, Wrote
+from ....harness.api.text.formatting import format_seconds
 from ....harness.tools.app.comparison import DOUBLED, Input, InputAnomaly, Output
 from ..final_reads import Observations
 from .case import Books, Case

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ....harness.api.client_activity import ClientActivity, ClientIdentified, Read
+from ....harness.api.clients.client_activity import ClientActivity, ClientIdentified, Read
 
 LIBRARIES = (
     "aiokafka",

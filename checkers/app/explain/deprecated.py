@@ -11,7 +11,7 @@ from enum import StrEnum
 
 import msgspec
 
-from ....harness.api.client_activity import ClientActivity, Committed, Wrote
+from ....harness.api.clients.client_activity import ClientActivity, Committed, Wrote
 from ....harness.api.history.ops import Operation
 from ....harness.api.node import NodeEvent
 from ....harness.api.results import TimelineEntry

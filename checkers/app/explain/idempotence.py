@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
-from ....harness.api.client_activity import ClientActivity, Read
+from ....harness.api.clients.client_activity import ClientActivity, Read
 from ..aggregates.external import find_reread_ids
 from ..final_reads import Observations
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ....harness.api.client_activity import GENERATION
+from ....harness.api.clients.client_activity import GENERATION
 from ....harness.api.node import NodeEvent
 from ....harness.histories.analysis.fault_intervals import Outage
 

@@ -14,13 +14,13 @@ from typing import Any
 
 import msgspec
 
+from ...api.config.nemesis_settings import FAILOVER_REQUIRED, FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ...api.durations import LONGEST_FACTOR
 from ...api.errors import UserError, find_user_line_in_traceback, make_unknown_name_error
 from ...api.failures import IntentionalExit
-from ...api.nemesis_settings import FAILOVER_REQUIRED, FAILOVER_TIMEOUT, FAILOVER_TRIAL
-from ...api.quantities import parse_duration
 from ...api.registry import get_backend, is_adapter_file_path, is_simulated, is_toml_system, list_names
 from ...api.settings import Scope, Setting, Value
+from ...api.text.quantities import parse_duration
 from ...files.commands import expand_variables
 from ...files.text import read_text
 from .masked_copy import MASKED_NOTE, mask_secrets_in_adapter_source

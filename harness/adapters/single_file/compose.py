@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from ...api.containers import Container, Image
 from ...api.errors import UserError, make_unknown_name_error
+from ...api.features.containers import Container, Image
 from .compose_command import find_compose_command, parse_file_with_docker_compose
 from .compose_fallback import parse_compose_file
 

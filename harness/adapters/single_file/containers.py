@@ -10,9 +10,9 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.containers import Container, Image
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.masking import mask_secrets_in_text, mask_values_with_secret_names
+from ...api.features.containers import Container, Image
+from ...api.text.masking import mask_secrets_in_text, mask_values_with_secret_names
 from ...api.topology import HELPER, NodeInfo
 from .adapter import Adapter
 from .commands import INIT, expand_config_files, expand_environment, expand_start_command

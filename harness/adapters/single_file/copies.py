@@ -7,8 +7,8 @@ import filecmp
 import json
 from pathlib import Path
 
-from ...api.masking import has_file_secrets
 from ...api.node_process import NodeFile
+from ...api.text.masking import has_file_secrets
 from ...files.command_files import CODE, MAX_CONFIG_BYTES, copy_files, name_copy, remove_links
 
 COPIES = "files"

@@ -12,8 +12,8 @@ import msgspec
 
 from ...api.cluster import Cluster, Evidence
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.masking import mask_secrets_in_text
 from ...api.registry import is_toml_system
+from ...api.text.masking import mask_secrets_in_text
 from ...api.topology import HELPER, NodeInfo
 from ...api.wire_protocol import PROBE_HOST
 from ...nodes.server_user import wrap_server_command

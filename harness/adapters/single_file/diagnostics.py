@@ -11,11 +11,11 @@ import msgspec
 
 from ...api.failures import CRASH, SIGNATURE
 from ...api.fault_kind import fault_kinds
-from ...api.formatting import format_seconds, join_names_as_english_list
 from ...api.history.history import History
 from ...api.history.ops import FINAL_AT, Operation
 from ...api.results import Anomaly
 from ...api.schedule import BEFORE_CRASH
+from ...api.text.formatting import format_seconds, join_names_as_english_list
 from ...api.wire_protocol import Shard
 from ...histories.analysis.fault_intervals import Outage, find_fault_intervals
 

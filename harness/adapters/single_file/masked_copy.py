@@ -6,7 +6,7 @@ import ast
 from collections.abc import Iterator
 from itertools import pairwise
 
-from ...api import masking
+from ...api.text import masking
 
 MASKED_NOTE = "# chaos: secrets are masked in this copy, so a replay executes the original file\n"
 

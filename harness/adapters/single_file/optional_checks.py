@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Any, Literal
 
 from ...api.errors import UserError
-from ...api.formatting import format_value
-from ...api.storage_checks import ReplicaDigest
+from ...api.features.storage_checks import ReplicaDigest
+from ...api.text.formatting import format_value
 from .adapter import Adapter
 from .adapter_client import AdapterClient, decode_bytes
 

@@ -10,15 +10,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ...api import registry, stated_guarantee
+from ...api import registry
+from ...api.clients.pinning import restrict_cluster
 from ...api.cluster import Cluster
+from ...api.config import stated_guarantee
+from ...api.config.guarantee import read_names
+from ...api.config.nemesis_settings import FAILOVER
 from ...api.errors import UserError
-from ...api.guarantee import read_names
 from ...api.history.history import History
 from ...api.logs import ReplicatedLog
-from ...api.nemesis_settings import FAILOVER
 from ...api.permitted_anomalies import Cost, Strain
-from ...api.pinning import restrict_cluster
 from ...api.results import Anomaly
 from ...api.settings import Scope, Setting, format_setting_value
 from ...api.spec import Spec

@@ -14,23 +14,23 @@ from msgspec.structs import replace
 
 from ...api.capabilities import DefiniteFailure, Indeterminate
 from ...api.cluster import Cluster, Evidence
-from ...api.containers import Container, Image
+from ...api.config.nemesis_settings import FAILOVER_TIMEOUT
+from ...api.config.stated_guarantee import Terms
 from ...api.errors import UserError, find_user_line_in_traceback
 from ...api.events import Leads
-from ...api.formatting import EMPTY_LOG
+from ...api.features.containers import Container, Image
+from ...api.features.storage_checks import ReplicaDigest
 from ...api.history.history import History
-from ...api.masking import REFERENCE
-from ...api.nemesis_settings import FAILOVER_TIMEOUT
 from ...api.node import Address
 from ...api.node_process import NodeFile
 from ...api.probes import MAX_PROBE_KEYS, is_probe, list_probe_keys
 from ...api.results import Anomaly
 from ...api.settings import Scope
 from ...api.spec import Spec
-from ...api.stated_guarantee import Terms
-from ...api.storage_checks import ReplicaDigest
 from ...api.system import Change, ClusterView
 from ...api.system_features import RECOVER_AFTER
+from ...api.text.formatting import EMPTY_LOG
+from ...api.text.masking import REFERENCE
 from ...api.topology import SERVICE, NodeInfo, Topology, make_client_host_names
 from ...api.wire_protocol import Claim
 from ...drivers.command import LIBRDKAFKA

@@ -13,15 +13,15 @@ from typing import Any
 import msgspec
 
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.masking import (
+from ...api.registry import list_names
+from ...api.settings import format_setting_value
+from ...api.text.masking import (
     is_secret_name,
     mask_secrets_in_config_file,
     register_config_file,
     register_file_secrets,
     register_secret_for_masking,
 )
-from ...api.registry import list_names
-from ...api.settings import format_setting_value
 from ...drivers import embedded
 from ...drivers.command import anchor_command, split_command
 from ...files.toml_text import parse_toml

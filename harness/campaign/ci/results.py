@@ -7,10 +7,10 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.formatting import shorten_path
-from ...api.hazards import UnshownHazard
+from ...api.bugs.hazards import UnshownHazard
 from ...api.results import Anomaly, Verdict
 from ...api.spec import Spec
+from ...api.text.formatting import shorten_path
 from ...run.checking.advice import AdviceEntry
 from ...run.checking.verdict import RunResult
 from ...run.stored import store

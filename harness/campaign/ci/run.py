@@ -14,9 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.formatting import shorten_path
 from ...api.results import Verdict
 from ...api.spec import Spec
+from ...api.text.formatting import shorten_path
 from ...run.stored.node_data import remove_node_data
 from ..decision import Decision, FailureWatch, decide, is_failure
 from ..engine import BUDGET_SPENT, Engine

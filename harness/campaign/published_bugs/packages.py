@@ -9,8 +9,8 @@ import sys
 from functools import partial
 from pathlib import Path
 
+from ...api.bugs.published_bugs import Side
 from ...api.errors import UserError
-from ...api.published_bugs import Side
 from ...nodes.distributions.cache import find_package_manager, install_once, run_package_manager
 from ...nodes.distributions.sources import GO_ENVIRONMENT, GO_REMEDY
 from .record import DRIVERS, FILES

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import msgspec
 
+from ...api.bugs.published_bugs import PublishedBug, TrackRecord
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.published_bugs import PublishedBug, TrackRecord
 
 DIRECTORY = Path(__file__).parents[3] / "systems" / "published_bugs"
 FILES = DIRECTORY / "files"

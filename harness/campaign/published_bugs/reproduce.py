@@ -13,8 +13,8 @@ from typing import Any
 
 import msgspec
 
+from ...api.bugs.published_bugs import Measurement, PublishedBug, Side
 from ...api.errors import UserError
-from ...api.published_bugs import Measurement, PublishedBug, Side
 from ...run.planning.harness_settings import VIOLATION_WAIT
 from ..exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from .packages import build_driver_command, build_environment, install_libraries

@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import count
 from math import ceil, log
 
-from ...api.hit_rate import HitRate
+from ..hit_rate import HitRate
 
 ERROR_RATE = 0.05
 """The maximum probability of a false positive or a false negative in the sequential test."""

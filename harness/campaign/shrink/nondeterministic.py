@@ -20,8 +20,8 @@ import msgspec
 
 from ...api import registry
 from ...api.errors import UserError
-from ...api.formatting import format_count
 from ...api.spec import Spec
+from ...api.text.formatting import format_count
 from ..engine import delete_run_directory
 from ..runs import RunLine
 from .case import Case, case_from_run

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...api import registry
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.formatting import format_count
+from ...api.text.formatting import format_count
 from .figures import FAILOVER, LOST, TOTALS, Change, Figure, compare_figures, get_column
 
 if TYPE_CHECKING:

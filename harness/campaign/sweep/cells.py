@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from ...api import anomalies, registry
-from ...api.hazards import UnshownHazard, merge_unshown
+from ...api.bugs.hazards import UnshownHazard, merge_unshown
 from ...api.impact import Impact
 from ...api.results import Verdict
 from ..coverage import find_coverage

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from ...api.formatting import format_count
-from ...api.hazards import UnshownHazard
+from ...api.bugs.hazards import UnshownHazard
 from ...api.standard_failures import NO_FAULT, StandardFailure
+from ...api.text.formatting import format_count
 from .cells import Cell
 from .effects import STALE_READS, Effect, Harm, is_measured, list_effects, merge_stops
 from .figures import LOST, STOPS

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.errors import UserError
-from ...api.product_settings import list_equivalents, translate_settings
 from ...api.schedule import Schedule
 from ...api.spec import Spec
 from ...api.standard_failures import NO_FAULT, StandardFailure
 from ...api.system import System
+from ...api.text.product_settings import list_equivalents, translate_settings
 from ...api.workload import Workload
 from ...run.planning.plan import has_unsafe_option
 from ..fitting_defaults import BUNDLED_SYSTEMS, PREFERRED_WORKLOADS

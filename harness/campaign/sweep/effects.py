@@ -7,8 +7,8 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from ...api import anomalies
-from ...api.formatting import format_count
 from ...api.impact import END_TO_END
+from ...api.text.formatting import format_count
 from .cells import Cell
 from .figures import IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
 from .phrases import get_meaning, sort_anomalies

@@ -8,8 +8,8 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from ...api import registry
+from ...api.config.real_defaults import DEFAULTS, REAL
 from ...api.errors import make_unknown_name_error
-from ...api.real_defaults import DEFAULTS, REAL
 from ...api.schedule import Schedule
 from ...api.spec import Spec
 from ...api.standard_failures import NO_FAULT, StandardFailure

@@ -15,8 +15,8 @@ from typing import Any
 import msgspec
 
 from ...api import registry
+from ...api.config.real_defaults import DEFAULTS
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.real_defaults import DEFAULTS
 from ...api.settings import format_setting_value
 from ...api.spec import DERIVED_FIELDS, Spec
 from ...api.standard_failures import StandardFailure

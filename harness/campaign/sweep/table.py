@@ -17,10 +17,10 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.fault_kind import fault_kinds
-from ...api.formatting import format_count
 from ...api.impact import Impact
+from ...api.text.formatting import format_count
+from ...api.text.versions import parse_series
 from ...api.topology import CLIENT_HOST_PREFIX
-from ...api.versions import parse_series
 from ...files import json_lines
 from ...files.atomic_write import write_atomically
 from ...run.planning.plan import get_chaos_version

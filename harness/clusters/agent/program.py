@@ -12,8 +12,8 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
-from ...api.formatting import EMPTY_LOG
-from ...api.masking import mask_secrets_in_text
+from ...api.text.formatting import EMPTY_LOG
+from ...api.text.masking import mask_secrets_in_text
 from ...files.log_tail import select_last_lines
 from ...nodes import control
 from ...nodes.cpu_time import ThreadTimes, read_thread_times

@@ -16,7 +16,7 @@ from multiprocessing.connection import Connection
 from typing import Any, cast
 
 from ...api import client_clock, registry
-from ...api.client_reports import receiving_reports
+from ...api.clients.client_reports import receiving_reports
 from ...api.cluster import Cluster
 from ...api.workload import Client, Completion, Invocation, Test, Workload
 from ...client_log import CURRENT_HOST

@@ -14,7 +14,7 @@ from multiprocessing.reduction import recv_handle, send_handle
 from typing import Any
 
 from ...api.cluster import Cluster
-from ...api.credentials import Credentials
+from ...api.config.credentials import Credentials
 from ...api.node import Address, NodeEvent
 from ...api.node_process import NodeFile
 from ...api.topology import Topology

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from multiprocessing.connection import Connection
 from typing import Any
 
-from ...api.client_reports import Report, send_report
+from ...api.clients.client_reports import Report, send_report
 from ...api.cluster import Cluster
 from ...api.errors import UserError
 from ...api.workload import Completion, Invocation

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from ...api.disk_settings import DISK_IMAGE_MB
+from ...api.config.disk_settings import DISK_IMAGE_MB
 from ...api.errors import UserError
 from ...nodes.durable_setup import flush_file_system
 from ...nodes.operating_system import get_operating_system_name, is_linux

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from ...api.cluster import Evidence
-from ...api.disk_settings import DISK_IMAGE, DISK_IMAGE_MB, DISK_IMAGE_MOUNT, DISK_IMAGE_PATH
-from ...api.formatting import join_names_as_english_list
+from ...api.config.disk_settings import DISK_IMAGE, DISK_IMAGE_MB, DISK_IMAGE_MOUNT, DISK_IMAGE_PATH
 from ...api.system import System
+from ...api.text.formatting import join_names_as_english_list
 from ..agent.data_files import list_regular_files
 from ..agent.disk import COPIES, DATA, Disk
 from .image import DiskImage

@@ -14,8 +14,8 @@ from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from ...api.containers import Container
 from ...api.errors import UserError
+from ...api.features.containers import Container
 from ...nodes.operating_system import is_linux
 from .engine import convert_docker_errors
 from .settings import COPY_LIMIT

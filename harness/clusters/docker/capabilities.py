@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ...api.data_files import CORRUPTION_KINDS
-from ...api.disk_faults import DISK_LAYER_KINDS
-from ...api.request_delay import REQUEST_DELAY, RESPONSE_LOSS
+from ...api.injection.data_files import CORRUPTION_KINDS
+from ...api.injection.disk_faults import DISK_LAYER_KINDS
+from ...api.injection.request_delay import REQUEST_DELAY, RESPONSE_LOSS
 from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
 

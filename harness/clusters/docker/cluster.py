@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from ...api.cluster import Evidence
-from ...api.disk_settings import DISK_IMAGE_PATH
+from ...api.config.disk_settings import DISK_IMAGE_PATH
 from ...api.errors import UserError
 from ...api.system import System
 from ...api.topology import NodeInfo, Topology

@@ -14,9 +14,9 @@ from typing import Any
 
 import msgspec
 
-from ...api.containers import Container
 from ...api.errors import UserError
 from ...api.events import Listening
+from ...api.features.containers import Container
 from ...api.node_process import NodeFile
 from ...api.system import System
 from ...api.topology import NodeInfo

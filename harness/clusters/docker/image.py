@@ -14,10 +14,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from ...api.containers import Image
 from ...api.errors import UserError
+from ...api.features.containers import Image
 from ...api.system import System
-from ...api.versions import parse_numbers
+from ...api.text.versions import parse_numbers
 from ...files.cache import get_cache_directory
 from ...nodes import faketime
 from ..run_id import LABEL as RUN

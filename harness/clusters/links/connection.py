@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import cast
 
-from ...api.error_response import Interceptor
+from ...api.injection.error_response import Interceptor
 from ...api.node import Address
 from .link import Pipe, ProxiedLink, reset
 from .namespace import Namespace

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from typing import Final
 
 from ...api.cluster import UNIMPAIRED, CutMode, LinkQuality
-from ...api.request_delay import RequestDelay
-from ...api.request_orders import RequestOrders
+from ...api.injection.request_delay import RequestDelay
+from ...api.injection.request_orders import RequestOrders
 
 RETRANSMISSION_S: Final = 0.2
 """The delay that a lost packet adds to a stream: TCP's initial retransmission timeout."""

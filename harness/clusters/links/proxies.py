@@ -13,9 +13,9 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, TypeVar
 
 from ...api.cluster import CutMode, LinkQuality
-from ...api.error_response import Interceptor
+from ...api.injection.error_response import Interceptor
+from ...api.injection.request_delay import RequestDelay
 from ...api.node import Address
-from ...api.request_delay import RequestDelay
 from .connection import Connection, Endpoint
 from .datagrams import DatagramRelay
 from .egress import EgressGateway

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 from typing import Any, TypeVar
 
-from ...api import disk_settings
 from ...api.cluster import Backend, Scenario
+from ...api.config import disk_settings
 from ...api.errors import UserError
 from ...nodes.operating_system import get_operating_system_name, is_linux
 from ..open_files import OPEN_FILES, raise_open_file_limit

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ...api.data_files import CORRUPTION_KINDS
-from ...api.disk_faults import DISK_LAYER_KINDS
-from ...api.disk_stall import DISK_STALL
-from ...api.error_response import ERROR_RESPONSE
-from ...api.request_delay import NODE_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
+from ...api.injection.data_files import CORRUPTION_KINDS
+from ...api.injection.disk_faults import DISK_LAYER_KINDS
+from ...api.injection.error_response import ERROR_RESPONSE
+from ...api.injection.request_delay import NODE_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.schedule import MESSAGE_KINDS, THROUGH_ENVIRONMENT
 from ...api.system import System
+from ...disk.stall import DISK_STALL
 from ...nodes.operating_system import is_linux
 
 CAPABILITIES = frozenset(

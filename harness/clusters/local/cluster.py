@@ -11,9 +11,9 @@ from typing import Any
 import msgspec
 
 from ...api.cluster import CutMode, Evidence
-from ...api.data_files import DataFiles
-from ...api.error_response import ErrorInjector, ErrorOrder, Interceptor
 from ...api.errors import UserError
+from ...api.injection.data_files import DataFiles
+from ...api.injection.error_response import ErrorInjector, ErrorOrder, Interceptor
 from ...api.node_process import Port
 from ...api.system import System
 from ...api.topology import PROGRAM, Topology

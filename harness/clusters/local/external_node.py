@@ -14,10 +14,10 @@ from typing import Any
 
 from ...api.cluster import Evidence
 from ...api.errors import UserError
-from ...api.external_server import OTHER_HOST_PLACEHOLDER, ExternalServer
-from ...api.masking import mask_secrets_in_text
+from ...api.features.external_server import OTHER_HOST_PLACEHOLDER, ExternalServer
 from ...api.node import NodeEvent
 from ...api.node_process import NodeFile
+from ...api.text.masking import mask_secrets_in_text
 from ...api.topology import NodeInfo
 from ...nodes import control
 from ...nodes.undo_watchdog import UndoWatchdog

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from ...api.errors import UserError
 from ...api.system import System
-from ...api.versions import parse_numbers
+from ...api.text.versions import parse_numbers
 from ..docker import packages
 from .connection import Connection
 

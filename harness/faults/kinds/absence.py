@@ -10,7 +10,7 @@ from ...api.active_fault import ActiveFault, Place, combine_fault_effect_evidenc
 from ...api.cluster import Evidence
 from ...api.expiry import ADVANCE_TIME, AWAY, LONGEST_MS
 from ...api.fault_kind import FaultKind, Parameter
-from ...api.formatting import format_duration
+from ...api.text.formatting import format_duration
 from ...api.topology import Link
 
 

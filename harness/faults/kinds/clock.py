@@ -11,7 +11,7 @@ import msgspec
 from ...api.active_fault import ActiveFault, Place, combine_fault_effect_evidence
 from ...api.cluster import Evidence
 from ...api.fault_kind import FaultKind, Parameter
-from ...api.formatting import format_duration
+from ...api.text.formatting import format_duration
 from ...api.topology import Link
 
 MODES = ("jump", "drift", "strobe", "scatter", "sawtooth")

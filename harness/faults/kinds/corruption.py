@@ -16,8 +16,8 @@ import msgspec
 
 from ...api.active_fault import ActiveFault, combine_fault_effect_evidence
 from ...api.cluster import Evidence
-from ...api.data_files import DataFiles
 from ...api.fault_kind import FaultKind, Parameter
+from ...api.injection.data_files import DataFiles
 from ...api.probes import PROBE_PREFIX
 
 UNDAMAGED = "undamaged"

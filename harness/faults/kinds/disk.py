@@ -7,9 +7,9 @@ from typing import Any, cast
 
 from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import Evidence
-from ...api.disk_stall import DISK_STALL, StallsDisks, check_disk_stall_support
 from ...api.fault_kind import FaultKind, Parameter
 from ...api.system import System
+from ...disk.stall import DISK_STALL, StallsDisks, check_disk_stall_support
 from .file_operations import restart_after_disk_error
 
 

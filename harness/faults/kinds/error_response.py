@@ -8,9 +8,9 @@ from typing import Any, cast
 
 from ...api.active_fault import ActiveFault
 from ...api.cluster import Evidence
-from ...api.error_response import ANY, ERROR_RESPONSE, ErrorOrder, InjectsErrors
 from ...api.errors import UserError
 from ...api.fault_kind import FaultKind, Parameter
+from ...api.injection.error_response import ANY, ERROR_RESPONSE, ErrorOrder, InjectsErrors
 from ...api.system import System
 from ...api.topology import Link
 

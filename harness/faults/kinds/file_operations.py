@@ -9,9 +9,9 @@ from typing import Any, NamedTuple, cast
 
 from ...api.active_fault import ActiveFault, combine_fault_effect_evidence
 from ...api.cluster import Evidence
-from ...api.disk_faults import OPERATIONS, FaultyDisk, HasDiskLayer, Hit, Trigger
 from ...api.errors import UserError
 from ...api.fault_kind import FaultKind, Parameter, fault_kinds
+from ...api.injection.disk_faults import OPERATIONS, FaultyDisk, HasDiskLayer, Hit, Trigger
 from ...api.topology import Link
 from ...disk.losses import classify_path
 

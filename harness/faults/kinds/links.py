@@ -10,7 +10,7 @@ import msgspec
 from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import UNIMPAIRED, Evidence, LinkQuality
 from ...api.fault_kind import DIRECTION, STEP, TO, FaultKind, Parameter
-from ...api.formatting import describe_node_selector, join_names_as_english_list
+from ...api.text.formatting import describe_node_selector, join_names_as_english_list
 from ...api.topology import Link
 
 

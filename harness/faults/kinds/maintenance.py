@@ -8,10 +8,10 @@ from typing import Any
 
 from ...api.active_fault import ActiveFault, combine_fault_effect_evidence
 from ...api.cluster import Evidence
-from ...api.deadlines import await_with_timeout
 from ...api.errors import UserError
 from ...api.fault_kind import FaultKind, Parameter
 from ...api.system import System
+from ...deadlines import await_with_timeout
 from .kill import Stop
 
 GRACE_PERIOD = Parameter(

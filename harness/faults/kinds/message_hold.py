@@ -8,7 +8,7 @@ from typing import Any, cast
 from ...api.active_fault import ActiveFault
 from ...api.cluster import Evidence
 from ...api.fault_kind import DIRECTION, TO, FaultKind, Parameter
-from ...api.message_hold import MESSAGE_HOLD, HoldsMessages, MessageHold
+from ...api.injection.message_hold import MESSAGE_HOLD, HoldsMessages, MessageHold
 from ...api.topology import Link
 
 

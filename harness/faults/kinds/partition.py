@@ -11,8 +11,8 @@ import msgspec
 from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import Evidence
 from ...api.fault_kind import DIRECTION, STEP, TO, WAIT, FaultKind, Parameter
-from ...api.formatting import describe_node_selector
 from ...api.schedule import BEFORE_CRASH
+from ...api.text.formatting import describe_node_selector
 from ...api.topology import Link, Topology, get_network_links_between_hosts
 
 HOW = {"drop": "", "reject": ", connections are refused", "hold": ", messages are held back"}

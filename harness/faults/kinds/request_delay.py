@@ -10,7 +10,7 @@ from ...api.active_fault import ActiveFault
 from ...api.cluster import Evidence
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import FaultKind, Parameter
-from ...api.request_delay import (
+from ...api.injection.request_delay import (
     ALL_REQUESTS,
     NODE_REQUESTS,
     REQUEST_DELAY,

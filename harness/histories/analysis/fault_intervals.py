@@ -11,15 +11,15 @@ from typing import Any
 import msgspec
 
 from ...api.fault_kind import FaultKind, fault_kinds, get_fault_kind
-from ...api.formatting import (
+from ...api.history.history import History
+from ...api.history.ops import Op
+from ...api.impact import FaultIdentity
+from ...api.text.formatting import (
     describe_node_selector,
     format_duration,
     format_seconds,
     join_names_as_english_list,
 )
-from ...api.history.history import History
-from ...api.history.ops import Op
-from ...api.impact import FaultIdentity
 from ...api.topology import CLIENT_HOST_PREFIX
 
 NOTABLE_DELAY_NS = 10_000_000

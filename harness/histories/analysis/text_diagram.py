@@ -14,10 +14,10 @@ from typing import Any, Final
 
 import msgspec
 
-from ...api.formatting import quote_if_ambiguous
 from ...api.history.history import History
 from ...api.history.ops import Operation
 from ...api.results import Anomaly
+from ...api.text.formatting import quote_if_ambiguous
 
 MAX_FULL_DIAGRAM_OPERATIONS: Final = 12
 """The maximum number of operations for which the entire history is drawn."""

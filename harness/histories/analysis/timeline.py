@@ -13,8 +13,8 @@ import msgspec
 
 from ...api.events import DescribedEvent, Holds, RecordsRemoved
 from ...api.expiry import ADVANCE_TIME
-from ...api.formatting import format_seconds
 from ...api.results import StepKind, StepRole, TimelineEntry
+from ...api.text.formatting import format_seconds
 from .fault_intervals import NOTABLE_DELAY_NS, Outage, describe_fault_end, describe_fault_start
 
 MOST_MOMENTS = 15

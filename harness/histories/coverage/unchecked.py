@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from ...api.formatting import join_names_as_english_list
+from ...api.text.formatting import join_names_as_english_list
 
 RESULT: Final = "result"
 """The path of an operation's result, wherever the file stores it."""

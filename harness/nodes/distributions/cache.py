@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from ...api.errors import UserError
-from ...api.masking import mask_secrets_in_text
+from ...api.text.masking import mask_secrets_in_text
 from ...files.cache import get_cache_directory
 from .progress import show_fetch_progress
 

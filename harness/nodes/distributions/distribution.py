@@ -14,7 +14,7 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.settings import Setting
-from ...api.versions import parse_numbers
+from ...api.text.versions import parse_numbers
 from .cache import install_once
 from .sources import Source
 

@@ -15,12 +15,12 @@ import msgspec
 
 from ...api import registry
 from ...api.checker import CUSTOM_MODEL, CheckContext, Checker
-from ...api.dates import writing_dates_like
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import fault_kinds
 from ...api.history.file_history import FileHistory
 from ...api.history.history import History
 from ...api.results import LEFT_OUT, Verdict
+from ...api.text.dates import writing_dates_like
 from ...histories import reading
 from ...histories.coverage.unchecked import Unchecked, describe_fields
 from ...histories.doubtful_failures import describe_doubtful_failure

@@ -10,22 +10,22 @@ from typing import Any
 import msgspec
 
 from ...api import registry
-from ...api.blame import fill_default_settings
+from ...api.bugs.hazards import merge_unshown
 from ...api.checker import CheckContext
+from ...api.config.node_times import START_TIME, STOP_TIME
+from ...api.config.stated_guarantee import Terms
+from ...api.diagnosis.blame import fill_default_settings
+from ...api.diagnosis.wall_time import find_absences
 from ...api.events import Listening, get_event_kind
 from ...api.failures import list_accepted_ends
 from ...api.front_end import find_front_end
-from ...api.hazards import merge_unshown
 from ...api.history.history import History
 from ...api.impact import Impact
-from ...api.masking import mask_secrets_in_text
-from ...api.node_times import START_TIME, STOP_TIME
 from ...api.probes import PROBE_INTERVAL, omits_probes
 from ...api.results import ControlRun
 from ...api.spec import Spec
-from ...api.stated_guarantee import Terms
 from ...api.system import System
-from ...api.wall_time import find_absences
+from ...api.text.masking import mask_secrets_in_text
 from ...explain.flaws import RunControl, name_flaws
 from ...explain.guard import explaining
 from ...explain.needed_steps import add_needed_steps

@@ -11,9 +11,9 @@ from typing import Any
 
 from ...api import registry
 from ...api.anomalies import get_anomaly_definition, severity_sort_key
-from ...api.blame import fill_default_settings
-from ...api.guarantee import read_names
-from ...api.hazards import Hazard, HazardTable, UnshownHazard
+from ...api.bugs.hazards import Hazard, HazardTable, UnshownHazard
+from ...api.config.guarantee import read_names
+from ...api.diagnosis.blame import fill_default_settings
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.settings import format_setting_value
 from ...api.spec import Spec

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 import msgspec
 
 from ...api import registry
-from ...api.blame import fill_default_settings
 from ...api.checker import CheckContext
+from ...api.config.profiles import merge_profile_with_user_settings
+from ...api.config.real_defaults import DEFAULTS, EXTENDED, REAL
+from ...api.diagnosis.blame import fill_default_settings
 from ...api.history.history import History
 from ...api.impact import MAX_MEASURES, Impact
-from ...api.profiles import merge_profile_with_user_settings
-from ...api.real_defaults import compare_defaults
 from ...api.results import Verdict
+from ...api.settings import Value
 from ...api.spec import Spec
 from ...api.system import System
 from ...impact.evidence import collect_evidence, get_kinds
@@ -64,3 +68,16 @@ def measure_impact(
         timeouts=dict(system.list_short_timeouts(config, workload.get_required_capabilities(config))),
         defaults=compare_defaults(system, given, config),
     )
+
+
+def compare_defaults(
+    system: System, given: Mapping[str, Any], config: Mapping[str, Any]
+) -> dict[str, tuple[Value, Value]]:
+    """Return the settings that `defaults=real` would change, each with its current and its real value."""
+    if DEFAULTS not in system.settings:
+        return {}
+    # The release is not listed, because each result names it anyway.
+    real = system.get_dependent_defaults({**given, DEFAULTS.name: REAL, EXTENDED.name: False})
+    declared = (setting.name for setting in system.settings)
+    names = (name for name in declared if name in real and name not in given)
+    return {name: (config[name], real[name]) for name in names if config[name] != real[name]}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ...api.diagnosis.wall_time import Absence
 from ...api.expiry import LENGTH
-from ...api.formatting import format_duration
 from ...api.results import Anomaly
-from ...api.wall_time import Absence
+from ...api.text.formatting import format_duration
 from ..planning.plan import Plan
 
 

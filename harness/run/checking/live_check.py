@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from ...api import registry
-from ...api.guarantee import CHECKERS, read_names
+from ...api.config.guarantee import CHECKERS, read_names
 from ...api.results import Anomaly
 from ..recording import Recording
 from ..stored import store

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ...api import registry
+from ...api.diagnosis.wall_time import WallTime
 from ...api.history.history import History
 from ...api.system import System
-from ...api.wall_time import WallTime
 
 
 def select_situations_of_workload(situations: Iterable[str], system: Any, workload: str) -> list[str]:

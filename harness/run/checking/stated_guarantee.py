@@ -8,12 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from ...api.anomalies import Cause, get_anomaly_definition
-from ...api.blame import count_max_nodes_powered_off
-from ...api.failures import CHECKERS
-from ...api.history.history import History
-from ...api.permitted_anomalies import Cost
-from ...api.results import Anomaly, Blame, Result, UnsafeSetting
-from ...api.stated_guarantee import (
+from ...api.config.stated_guarantee import (
     DURABILITY,
     ISOLATION,
     ORDER,
@@ -23,7 +18,12 @@ from ...api.stated_guarantee import (
     describe_stated,
     get_stated,
 )
-from ...api.symptoms import list_possible_causes
+from ...api.diagnosis.blame import count_max_nodes_powered_off
+from ...api.diagnosis.symptoms import list_possible_causes
+from ...api.failures import CHECKERS
+from ...api.history.history import History
+from ...api.permitted_anomalies import Cost
+from ...api.results import Anomaly, Blame, Result, UnsafeSetting
 from ...drivers.command import LIBRDKAFKA
 from ...drivers.kafka import ROLE
 

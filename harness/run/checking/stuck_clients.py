@@ -9,8 +9,8 @@ import msgspec
 
 from ...api.failures import Failure, identify_anomaly
 from ...api.history.history import History
-from ...api.masking import mask_secrets_in_text
 from ...api.results import Anomaly
+from ...api.text.masking import mask_secrets_in_text
 from ..health.attempts import OVERDUE_NS, Attempt, AttemptLog, Exchange
 from .overload import TIMED_ANOMALIES
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ...api.diagnosis.wall_time import WallTime, find_absences
 from ...api.history.history import History
 from ...api.node import NodeEvent
-from ...api.wall_time import WallTime, find_absences
 from ..planning.plan import Plan
 from ..recording import NOT_REACHED, Problem
 

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
+from ...api.diagnosis.wall_time import Absence
 from ...api.errors import make_unknown_name_error
 from ...api.fault_kind import fault_kinds
 from ...api.generators import is_unthrottled
@@ -16,7 +17,6 @@ from ...api.history.ops import Operation
 from ...api.logs import ReplicatedLog
 from ...api.scenarios import ScenarioResult
 from ...api.schedule import Fault
-from ...api.wall_time import Absence
 from ...faults.failovers import Failovers
 from ...faults.overtaking import Overtaking
 from ...faults.pacing import Wait

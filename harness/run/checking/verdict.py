@@ -16,7 +16,11 @@ from typing import Any, Final
 import msgspec
 
 from ...api import registry
+from ...api.bugs.hazards import UnshownHazard
 from ...api.checker import CheckContext, Checker
+from ...api.config.stated_guarantee import Terms
+from ...api.diagnosis.symptoms import drop_symptoms_across
+from ...api.diagnosis.units import add_units, count_examined
 from ...api.errors import UserError
 from ...api.failures import (
     FAILED_RECOVERY,
@@ -28,11 +32,9 @@ from ...api.failures import (
     is_accepted,
 )
 from ...api.fault_kind import fault_kinds, get_fault_kind
-from ...api.formatting import format_value
-from ...api.hazards import UnshownHazard
 from ...api.history.history import History
 from ...api.impact import Impact
-from ...api.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
+from ...api.injection.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.results import (
     AMBIGUOUS,
     NO_FINAL_READ,
@@ -45,9 +47,7 @@ from ...api.results import (
     ignore_low_coverage,
 )
 from ...api.schedule import BEFORE_CRASH
-from ...api.stated_guarantee import Terms
-from ...api.symptoms import drop_symptoms_across
-from ...api.units import add_units, count_examined
+from ...api.text.formatting import format_value
 from ...explain.guard import explaining
 from ...explain.target_nodes import SELF_REPORTING, annotate_target_nodes
 from ...faults.tolerance import ToleranceExceeded

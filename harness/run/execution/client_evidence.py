@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...api.client_reports import DEFECTS, BugReport, Report
-from ...api.data_files import CORRUPTION_KINDS
+from ...api.clients.client_reports import DEFECTS, BugReport, Report
 from ...api.failures import IMPOSSIBLE_REPLY, Failure
+from ...api.injection.data_files import CORRUPTION_KINDS
 from ...api.probes import is_probe
 from ...client_log import CURRENT_HOST
 from ..recording import CLIENT_ERROR

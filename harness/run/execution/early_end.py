@@ -19,13 +19,13 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.anomalies import get_anomaly_definition, severity_sort_key
-from ...api.deadlines import cancel_and_await_tasks
+from ...api.config.log_settings import VISIBILITY_DELAY
+from ...api.diagnosis.symptoms import SECONDARY
 from ...api.failures import SIGNATURE
 from ...api.history.ops import FINAL_AT
-from ...api.log_settings import VISIBILITY_DELAY
-from ...api.masking import mask_secrets_in_text
 from ...api.results import Anomaly, Blame
-from ...api.symptoms import SECONDARY
+from ...api.text.masking import mask_secrets_in_text
+from ...deadlines import cancel_and_await_tasks
 from ..planning.harness_settings import VIOLATION_WAIT
 from ..recording import PROBES_SKIPPED, READS_SKIPPED, Problem
 from .context import TICK_S, RunContext

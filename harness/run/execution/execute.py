@@ -18,20 +18,20 @@ from typing import Any
 
 import msgspec
 
-from ...api.credentials import require_login
-from ...api.disk_settings import DISK_LOG_KEEP
+from ...api.config.credentials import require_login
+from ...api.config.disk_settings import DISK_LOG_KEEP
+from ...api.config.guarantee import CHECKERS, read_names
 from ...api.errors import UserError
 from ...api.failures import Failure
 from ...api.fault_kind import get_fault_kind
-from ...api.formatting import shorten_path
-from ...api.guarantee import CHECKERS, read_names
 from ...api.history.history import History, HistoryWriter
-from ...api.masking import mask_secrets_in_text
 from ...api.node import NodeEvent
 from ...api.probes import PROBE_INTERVAL, pin_schedule
 from ...api.results import ControlRun, Verdict
 from ...api.scenarios import assign_anomalies_to_scenarios
 from ...api.spec import Spec
+from ...api.text.formatting import shorten_path
+from ...api.text.masking import mask_secrets_in_text
 from ...client_log import ClientLog, capture_client_log
 from ...explain.flaws import RunControl, summarize_control
 from ...explain.guard import explaining

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import cast
+from collections.abc import Mapping, Sequence
+from typing import Any, cast
 
 import msgspec
 
+from ...api.cluster import Cluster
+from ...api.config.log_settings import VISIBILITY_DELAY
 from ...api.generators import BackOff, Draining, Generator
-from ...api.log_settings import VISIBILITY_DELAY
-from ...api.pinning import PinnedSystem
 from ...api.system import System
 from ...api.workload import Invocation, Test
 from . import replica_catch_up, replica_reads
@@ -188,3 +188,16 @@ class FinalPhase:
             )
             return False
         return moved and await wait_for_recovery(self._run, f"{node} became the leader")
+
+
+class PinnedSystem:
+    """A system whose clients send all their requests to `node`."""
+
+    def __init__(self, system: System, node: str) -> None:
+        self._system, self._node = system, node
+
+    def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
+        return self._system.create_pinned_client(self._node, capability, cluster, host, config)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._system, name)

@@ -13,11 +13,11 @@ from typing import Any
 
 import msgspec
 
-from ...api import masking
 from ...api.errors import UserError
 from ...api.node import NodeEvent
 from ...api.spec import Spec
 from ...api.system import System
+from ...api.text import masking
 from ...nodes.undo_watchdog import UndoWatchdog
 
 BYTES_PER_READ = 1 << 20

@@ -15,18 +15,18 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
 
-from ...api.client_reports import receiving_reports
+from ...api.clients.client_reports import receiving_reports
 from ...api.cluster import ClientFactory, Cluster
-from ...api.deadlines import cancel_and_await_tasks
+from ...api.config.nemesis_settings import FAILOVER_REQUIRED
 from ...api.errors import UserError
 from ...api.history.history import HistoryWriter
 from ...api.history.op_kinds import KINDS
-from ...api.nemesis_settings import FAILOVER_REQUIRED
 from ...api.node import NodeEvent
 from ...api.pacer import RunPacer
 from ...api.registry import copy_missing_members
 from ...api.system import ClusterView, System
 from ...api.workload import Test
+from ...deadlines import cancel_and_await_tasks
 from ...drivers.pool import START_TIMEOUT
 from ...faults import ticks
 from ...faults.injector import Injector, find_subjects

@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 
 from ...api.history.history import History
-from ...api.masking import mask_secrets_in_text
 from ...api.results import Verdict
+from ...api.text.masking import mask_secrets_in_text
 from ...drivers.system import KAFKA
 from ..checking.overload import TIMED_ANOMALIES
 from ..checking.stuck_clients import find_stuck_clients

@@ -6,8 +6,8 @@ import asyncio
 from typing import cast
 
 from ...api.cluster import ClientFactory
-from ...api.error_response import ERROR_RESPONSE, InjectsErrors
 from ...api.errors import StartError, UserError
+from ...api.injection.error_response import ERROR_RESPONSE, InjectsErrors
 from ...api.wire_protocol import PROTOCOL_SETTING, MissingFeatureError
 from ...api.workload import Test
 from ...drivers.pool import START_TIMEOUT

@@ -12,10 +12,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ...api.failures import identify_anomaly
-from ...api.formatting import shorten_path
 from ...api.probes import PROBE_INTERVAL, omits_probes
 from ...api.results import Verdict
 from ...api.spec import Spec
+from ...api.text.formatting import shorten_path
 from ..checking.verdict import RunResult
 from ..stored import store
 from ..stored.outcome import Outcome

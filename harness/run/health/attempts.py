@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from ...api.exchanges import TRACER, Request
+from ...api.clients.exchanges import TRACER, Request
 from ...api.failures import FAILED_RECOVERY, NEVER_HEALTHY, STALL, Failure
 from ...api.workload import Completion, Invocation
 from ...client_log import CURRENT_HOST

@@ -9,11 +9,11 @@ from typing import Any
 
 from ...api.events import Exited, get_event_kind
 from ...api.failures import CRASH, Failure
-from ...api.formatting import format_seconds
 from ...api.history.history import History
 from ...api.node import NodeEvent
 from ...api.permitted_anomalies import Strain
 from ...api.system import System
+from ...api.text.formatting import format_seconds
 from ...api.topology import Topology
 from ...faults.tolerance import ToleranceExceeded
 from ...files.first_error import (

@@ -14,13 +14,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from ...api.deadlines import await_with_timeout, cancel_and_await_tasks
+from ...api.config.guarantee import ALLOWED, BLAMED, read_names
+from ...api.config.log_settings import FINAL_CONTRACT, FINAL_PROGRESS
 from ...api.failures import FAILED_RECOVERY, NEVER_HEALTHY, Failure
 from ...api.generators import Generator
-from ...api.guarantee import ALLOWED, BLAMED, read_names
 from ...api.history.history import HistoryWriter
-from ...api.log_settings import FINAL_CONTRACT, FINAL_PROGRESS
 from ...api.workload import Completion, Invocation, Test
+from ...deadlines import await_with_timeout, cancel_and_await_tasks
 from ...drivers.system import KAFKA, DrivenSystem
 from ..execution.workers import OPEN, Worker
 from ..planning.high_load import HIGH_RATE

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from ...api.capabilities import Consumer, Log, Producer, TopicPartition
+from ...api.config.log_settings import VISIBILITY_DELAY
 from ...api.failures import STALL, Failure
-from ...api.formatting import format_seconds
 from ...api.history.ops import Op
-from ...api.log_settings import VISIBILITY_DELAY
+from ...api.text.formatting import format_seconds
 from ...api.workload import Invocation, Test, fail
 from .attempts import AttemptLog
 from .failing_keys import READ, WRITE

@@ -16,11 +16,11 @@ import msgspec
 from ...api.cluster import Cluster
 from ...api.durations import derive_waits, get_failover_ms
 from ...api.failures import STALL, Failure
-from ...api.formatting import format_seconds, join_names_as_english_list
 from ...api.history.ops import Op
 from ...api.permitted_anomalies import Strain
 from ...api.results import Blame
 from ...api.settings import Scope
+from ...api.text.formatting import format_seconds, join_names_as_english_list
 from ...api.workload import Completion, Invocation
 from ...drivers.pool import Host
 from ..execution.workers import OPEN

@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from ...api.cluster import Cluster
-from ...api.deadlines import await_with_timeout
 from ...api.failures import DIVERGENCE, INCONSISTENT_STORAGE, Failure
-from ...api.formatting import format_value
+from ...api.features.storage_checks import ReplicaDigest, StorageChecks
 from ...api.settings import Scope
-from ...api.storage_checks import ReplicaDigest, StorageChecks
+from ...api.text.formatting import format_value
+from ...deadlines import await_with_timeout
 from ...files.first_error import name_message
 from ..execution import replica_catch_up
 

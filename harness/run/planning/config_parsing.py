@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.quantities import DURATION_FORM, parse_duration
+from ...api.text.quantities import DURATION_FORM, parse_duration
 
 T = TypeVar("T")
 TYPE_DESCRIPTIONS = {

@@ -8,8 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ...api import registry
-from ...api.disk_faults import DISK_LAYER_KINDS
-from ...api.disk_settings import (
+from ...api.config.disk_settings import (
     DISK_FLUSH_SETUP,
     DISK_IGNORED_FSYNCS,
     DISK_IMAGE,
@@ -18,12 +17,13 @@ from ...api.disk_settings import (
     DISK_LAYER,
 )
 from ...api.errors import UserError
-from ...api.formatting import join_names_as_english_list
 from ...api.history.history import History
 from ...api.history.ops import NEMESIS
+from ...api.injection.disk_faults import DISK_LAYER_KINDS
 from ...api.results import Anomaly
 from ...api.schedule import Schedule
 from ...api.system import System
+from ...api.text.formatting import join_names_as_english_list
 from ...disk.layer import read_summaries
 
 _LOCK = re.compile(r"(?i)(^|[/._-])(lock|lck|pid)(file)?$")

@@ -7,7 +7,7 @@ import tomllib
 from pathlib import Path
 
 from ...api.settings import Value
-from ...api.versions import parse_series
+from ...api.text.versions import parse_series
 
 
 def get_former_defaults(version: str) -> dict[str, Value]:

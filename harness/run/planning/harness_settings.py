@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from ...api import expiry, nemesis_settings
+from ...api import expiry
+from ...api.config import nemesis_settings
+from ...api.config.real_defaults import EXTENDED
 from ...api.durations import derive_waits
 from ...api.probes import PROBE_GUARDS, PROBE_INTERVAL, PROBE_KEYS
-from ...api.real_defaults import EXTENDED
 from ...api.settings import Scope, Setting
 from ...drivers.system import SETTINGS as DRIVER_SETTINGS
 from ...explain import needed_steps

@@ -7,8 +7,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from ...api.config.nemesis_settings import FAILOVER, FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ...api.durations import get_failover_ms
-from ...api.nemesis_settings import FAILOVER, FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ...api.schedule import BEFORE_CRASH, Condition, Schedule
 from ...api.selectors import may_select_clients
 from ...api.topology import Topology

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ...api import registry
-from ...api.request_delay import ALL_REQUESTS, LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
+from ...api.injection.request_delay import ALL_REQUESTS, LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.settings import ANY, Value
 from ...api.spec import Spec
 from ...api.system import System

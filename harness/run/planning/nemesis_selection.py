@@ -15,11 +15,11 @@ import msgspec
 
 from ...api import registry
 from ...api.cluster import Backend
-from ...api.disk_settings import DISK_IMAGE, DISK_LAYER
+from ...api.config.disk_settings import DISK_IMAGE, DISK_LAYER
+from ...api.config.nemesis_settings import AT_DATA, FAILOVER_TRIAL, IN_FLIGHT
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.nemesis import Nemesis
-from ...api.nemesis_settings import AT_DATA, FAILOVER_TRIAL, IN_FLIGHT
 from ...api.permitted_anomalies import Cost, Strain
 from ...api.schedule import PROMOTE, Schedule, merge
 from ...api.selectors import may_select_clients

@@ -17,21 +17,21 @@ import msgspec
 from ...adapters.single_file import adapter as one_file
 from ...api import registry
 from ...api.cluster import Backend
+from ...api.config.guarantee import CHECKERS, read_names
+from ...api.config.log_settings import TOPIC_RETENTION
+from ...api.config.profiles import merge_profile_with_user_settings
+from ...api.config.real_defaults import has_extended_defaults
 from ...api.durations import Pace
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.failures import validate_signatures
 from ...api.front_end import find_front_end
-from ...api.guarantee import CHECKERS, read_names
-from ...api.log_settings import TOPIC_RETENTION
 from ...api.probes import PROBE_INTERVAL, omits_probes
-from ...api.product_settings import list_equivalents, translate_settings
-from ...api.profiles import merge_profile_with_user_settings
-from ...api.real_defaults import has_extended_defaults
 from ...api.schedule import Schedule
 from ...api.settings import Setting, Value, format_setting_value
 from ...api.settings import parse_settings_and_fill_defaults as resolve_settings
 from ...api.spec import FINALS, Spec
 from ...api.system import System
+from ...api.text.product_settings import list_equivalents, translate_settings
 from ...api.topology import NodeInfo, Topology, make_client_host_names
 from ...api.workload import RealDefaults, Workload
 from ...drivers.command import anchor_command

@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 
 from ...api import registry
+from ...api.config.profiles import merge_profile_with_user_settings
 from ...api.errors import UserError
 from ...api.permitted_anomalies import Strain
-from ...api.profiles import merge_profile_with_user_settings
 from ...api.settings import ANY, Setting, Value, parse_settings_and_fill_defaults
 from ...api.spec import Spec
 from ...api.system import System

@@ -8,7 +8,7 @@ from collections.abc import Coroutine, Sequence
 from typing import Any
 
 from ...api.capabilities import Expired, Log, MirroredTopics, Producer, TopicPartition
-from ...api.log_settings import COMPRESSION, PADDING, RECORD_FIELDS, VARIED_FETCHES
+from ...api.config.log_settings import COMPRESSION, PADDING, RECORD_FIELDS, VARIED_FETCHES
 from ...api.probes import PROBE_INTERVAL, PROBE_PREFIX, PROBE_TOPIC, Probing, Wait
 from ...api.workload import Test
 from .tasks import describe_refusal, spawn_quietly

@@ -7,7 +7,7 @@ from collections.abc import Coroutine
 from typing import Any, TypeVar
 
 from ...api.cluster import ClientHost
-from ...api.masking import mask_secrets_in_text
+from ...api.text.masking import mask_secrets_in_text
 
 T = TypeVar("T")
 MAX_ERROR_CHARS = 200

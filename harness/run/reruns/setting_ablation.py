@@ -17,7 +17,7 @@ from ...api import registry
 from ...api.errors import UserError
 from ...api.probes import pin_schedule
 from ...api.results import AblationResult, Anomaly, Verdict
-from ...api.versions import parse_series
+from ...api.text.versions import parse_series
 from ..checking.verdict import RunResult
 from ..execution.execute import repeat_with_settings
 from ..planning.plan import Plan, get_chaos_version, resolve_plan

@@ -12,13 +12,13 @@ import msgspec
 from ...api import registry
 from ...api.errors import UserError
 from ...api.failures import FAILED_RECOVERY
-from ...api.formatting import shorten_path
 from ...api.front_end import Command, find_front_end
 from ...api.generators import UNTHROTTLED
 from ...api.results import Anomaly, Blame
 from ...api.settings import format_setting_value
 from ...api.spec import Field, Spec, list_user_settable_spec_fields
 from ...api.system import System
+from ...api.text.formatting import shorten_path
 from ...api.wire_protocol import PROTOCOL_SETTING
 from ..execution.run_secrets import mask_secrets_in_spec
 from ..planning.drivers import can_drive

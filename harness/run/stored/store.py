@@ -35,12 +35,12 @@ from ...api.failures import Failure
 from ...api.front_end import find_front_end
 from ...api.history.history import History, HistoryWriter, read_history
 from ...api.history.ops import Op
-from ...api.masking import has_registered_secrets, mask_secrets_in_nested_settings, mask_secrets_in_text
 from ...api.node import NodeEvent
 from ...api.probes import Probing, pin_schedule
 from ...api.registry import get_system_display_name, is_adapter_file_path
 from ...api.schedule import Schedule
 from ...api.spec import Spec
+from ...api.text.masking import has_registered_secrets, mask_secrets_in_nested_settings, mask_secrets_in_text
 from ...files.atomic_write import write_atomically
 from ...files.text import read_json
 from ..planning.config_parsing import convert_config_data_to_type

@@ -8,9 +8,9 @@ from typing import Any
 
 from ...api import registry
 from ...api.front_end import list_front_ends
-from ...api.masking import mask_secrets_in_settings
 from ...api.spec import Spec
 from ...api.system import System
+from ...api.text.masking import mask_secrets_in_settings
 
 MODEL_SETTING = "linearizable.model"
 

@@ -13,7 +13,7 @@ from enum import StrEnum
 
 import msgspec
 
-from ...api.app_input import HTTP_INPUT
+from ...api.config.app_input import HTTP_INPUT
 from .order import find_out_of_order_elements
 
 LOST = "lost-output"

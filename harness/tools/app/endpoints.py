@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, unquote_plus, urlencode, urlsplit
 
-from ...api.app_input import HTTP_INPUT, get_input_topics, is_http_input
+from ...api.config.app_input import HTTP_INPUT, get_input_topics, is_http_input
 from ...api.errors import UserError
 from ...api.topology import RELAY as RELAY
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from ...api.app_input import INPUT_ID_PREFIX
+from ...api.config.app_input import INPUT_ID_PREFIX
 
 ID_PREFIX = INPUT_ID_PREFIX
 _ESCAPES = r"(?<=\\[bfnrt])|(?<=\\u[0-9a-f]{4})|(?<=%[0-9a-f]{2})"

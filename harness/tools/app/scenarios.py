@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...api.app_input import is_http_input
+from ...api.config.app_input import is_http_input
 from ...api.scenarios import FIRST_CRASH
 from ...api.schedule import Schedule
 from ...api.topology import Topology

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from ...api.app_input import get_input_topics
+from ...api.config.app_input import get_input_topics
 from ...api.errors import UserError
 from .endpoints import get_output_topics, validate_topic_name
 

@@ -16,10 +16,9 @@ from types import MappingProxyType
 import msgspec
 from msgspec.structs import replace
 
-from ...api.advice import Advice, Basis, Step
-from ...api.advice_rows import StepRow
-from ...api.formatting import join_names_as_english_list
+from ...api.advice import Advice, Basis, Step, StepRow
 from ...api.settings import format_setting_value
+from ...api.text.formatting import join_names_as_english_list
 
 Value = str | int | Sequence[str]
 _PLACEHOLDER = re.compile(r"\{([a-z_]+)\}")

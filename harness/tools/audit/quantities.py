@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ...api.formatting import DURATION_WORDS
-from ...api.quantities import BINARY_SIZES, DECIMAL_SIZES, YEAR_MS
+from ...api.text.formatting import DURATION_WORDS
+from ...api.text.quantities import BINARY_SIZES, DECIMAL_SIZES, YEAR_MS
 
 
 def format_duration(ms: int) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from ...api.error_response import ANY, ERROR_RESPONSE, ErrorInjector
+from ...api.injection.error_response import ANY, ERROR_RESPONSE, ErrorInjector
 from ...api.schedule import Fault
 from .guarantees import Guarantee
 

@@ -13,11 +13,11 @@ from typing import Any, Literal
 
 import msgspec
 
+from ...api.config.guarantee import ALLOWED, BLAMED, CHECKERS, QUIET_PERIODS, RECOVERY, RECOVERY_S
+from ...api.config.log_settings import FINAL_PROGRESS, RETRIED_COMMITS
 from ...api.durations import shift_fault
-from ...api.error_response import ERROR_RESPONSE
-from ...api.guarantee import ALLOWED, BLAMED, CHECKERS, QUIET_PERIODS, RECOVERY, RECOVERY_S
 from ...api.history.history import History
-from ...api.log_settings import FINAL_PROGRESS, RETRIED_COMMITS
+from ...api.injection.error_response import ERROR_RESPONSE
 from ...api.probes import PROBE_INTERVAL
 from ...api.results import Verdict
 from ...api.schedule import Condition, Fault, Schedule

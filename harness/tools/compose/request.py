@@ -14,9 +14,9 @@ import msgspec
 
 from ...antithesis.scheduler import MAX_RUNNING
 from ...api.errors import UserError, make_unknown_name_error
-from ...api.masking import MASK
 from ...api.schedule import Schedule
 from ...api.spec import Spec
+from ...api.text.masking import MASK
 from ...run.planning.config_parsing import parse_duration_ms, parse_shard
 from ...run.planning.plan import resolve_plan
 from . import settings

@@ -11,9 +11,9 @@ from typing import Any, Literal
 import msgspec
 
 from ...api.failures import FAILED_RECOVERY
-from ...api.formatting import format_count
-from ...api.hit_rate import HitRate
 from ...api.results import Verdict
+from ...api.text.formatting import format_count
+from ...campaign.hit_rate import HitRate
 from .antithesis.results import PropertyRow, RunTimeline
 from .point_faults import ACTIONS
 from .project.model import Role

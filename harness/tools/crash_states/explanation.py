@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import cast
 
-from ...api.formatting import format_count, format_size
+from ...api.text.formatting import format_count, format_size
 from ...disk import operations as ops
 from ...disk.losses import describe_loss, describe_operation, list_damage
 from ...run.stored.crash_state import CrashState, Fate, FileEvent

@@ -10,16 +10,16 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.credentials import reuse_secrets
-from ...api.disk_settings import DISK_LOG_KEEP
+from ...api.config.credentials import reuse_secrets
+from ...api.config.disk_settings import DISK_LOG_KEEP
 from ...api.errors import UserError
 from ...api.failures import ACCEPT_AS
-from ...api.formatting import shorten_path
 from ...api.history.history import encode_history_as_json_lines
 from ...api.history.ops import NEMESIS, Op
-from ...api.masking import mask_registered_secrets
 from ...api.results import Anomaly, TimelineEntry
 from ...api.schedule import Fault, Schedule
+from ...api.text.formatting import shorten_path
+from ...api.text.masking import mask_registered_secrets
 from ...clusters.stored_secrets import MAX_BYTES
 from ...run.checking.check_run import check_and_explain
 from ...run.checking.signatures import select_disk_damage

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.credentials import reuse_secrets
+from ...api.config.credentials import reuse_secrets
 from ...api.errors import UserError
 from ...api.failures import identify_anomaly
 from ...api.results import Blame, Verdict

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.disk_settings import DISK_LAYER, DISK_LOG_KEEP, DISK_MODEL
+from ...api.config.disk_settings import DISK_LAYER, DISK_LOG_KEEP, DISK_MODEL
 from ...api.history.ops import READ_ONLY_FUNCTIONS, Op, Operation
 from ...api.schedule import Condition, Fault, Schedule
 from ...api.spec import Spec

@@ -21,14 +21,14 @@ import msgspec
 from ...adapters.external_system import ExternalSystem
 from ...api.capabilities import DefiniteFailure, Indeterminate, StoreFeatures
 from ...api.cluster import Cluster
-from ...api.credentials import require_login
-from ...api.deadlines import await_with_timeout
-from ...api.disk_settings import DISK_IGNORED_FSYNCS, DISK_IMAGE, DISK_LAYER
+from ...api.config.credentials import require_login
+from ...api.config.disk_settings import DISK_IGNORED_FSYNCS, DISK_IMAGE, DISK_LAYER
 from ...api.errors import PROGRAMMING_ERRORS, UserError
 from ...api.failures import FAILED_RECOVERY, INCONSISTENT_STORAGE, Failure, NodeExit
 from ...api.system import System
 from ...api.workload import Client, Completion, Invocation, Test
 from ...clusters.real import RealCluster
+from ...deadlines import await_with_timeout
 from ...drivers import protocol, stores
 from ...drivers.conversation import Violation, to_exception
 from ...drivers.pool import Pool

@@ -9,7 +9,7 @@ from collections.abc import Hashable
 from functools import partial
 from pathlib import Path
 
-from ...api.disk_settings import DISK_MODEL
+from ...api.config.disk_settings import DISK_MODEL
 from ...api.failures import is_accepted
 from ...campaign.runs import summarize_run
 from ...disk import operations as ops

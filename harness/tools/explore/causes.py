@@ -9,9 +9,9 @@ from msgspec import UnsetType
 
 from ...api.anomalies import Severity, get_anomaly_definition, severity_sort_key
 from ...api.failures import SIGNATURE, Failure
-from ...api.formatting import MAX_NAMES
 from ...api.history.history import History
 from ...api.results import Anomaly
+from ...api.text.formatting import MAX_NAMES
 from ...campaign.runs import Finding
 from ...faults.implied_kinds import includes_kinds
 

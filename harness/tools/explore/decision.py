@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ...api.formatting import format_count
 from ...api.results import Verdict
+from ...api.text.formatting import format_count
 from ...campaign.coverage import Coverage
 from ...campaign.decision import Decision, Requirements, decide
 from ...campaign.runs import RunLine, sketch_run

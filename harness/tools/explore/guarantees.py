@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...api.config.profiles import merge_profile_with_user_settings
 from ...api.permitted_anomalies import Cost, Strain
-from ...api.profiles import merge_profile_with_user_settings
 from ...api.spec import Spec
 from ...run.planning.plan import Plan
 

@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import msgspec
 
 from ...api import registry
-from ...api.catalogue import DirectedTest
+from ...api.bugs.catalogue import DirectedTest
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.schedule import Fault
 from ...api.spec import Spec

@@ -10,16 +10,16 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from ...api.config.log_settings import FINAL_CONTRACT
+from ...api.config.nemesis_settings import FAILOVER_TIMEOUT
+from ...api.config.stated_guarantee import DURABILITY, get_stated
 from ...api.errors import UserError
 from ...api.failures import IMPOSSIBLE_REPLY, STALL, is_accepted
 from ...api.generators import UNTHROTTLED
-from ...api.log_settings import FINAL_CONTRACT
-from ...api.nemesis_settings import FAILOVER_TIMEOUT
 from ...api.results import Blame, Verdict
 from ...api.schedule import Condition, Fault, Schedule
 from ...api.settings import ANY
 from ...api.spec import Spec
-from ...api.stated_guarantee import DURABILITY, get_stated
 from ...campaign.runs import Finding, group_anomalies_by_name
 from ...run.checking.signatures import get_signature, list_faults
 from ...run.checking.verdict import RunResult

@@ -11,14 +11,14 @@ from typing import Any
 
 import msgspec
 
+from ...api.config.log_settings import FINAL_CONTRACT
 from ...api.errors import UserError
 from ...api.failures import PROVOKED_BY
-from ...api.formatting import shorten_path
 from ...api.generators import is_unthrottled
-from ...api.log_settings import FINAL_CONTRACT
-from ...api.masking import mask_secrets_in_text
 from ...api.settings import format_setting_value
 from ...api.spec import Spec, list_user_settable_spec_fields
+from ...api.text.formatting import shorten_path
+from ...api.text.masking import mask_secrets_in_text
 from ...campaign.runs import Finding
 from ...files.atomic_write import write_atomically
 from ...run.execution.run_secrets import mask_secrets_in_spec

@@ -8,11 +8,11 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.log_settings import FINAL_CONTRACT
+from ...api.config.log_settings import FINAL_CONTRACT
+from ...api.config.stated_guarantee import ISOLATION, get_stated
 from ...api.probes import PROBE_INTERVAL
 from ...api.settings import Value
 from ...api.spec import Spec
-from ...api.stated_guarantee import ISOLATION, get_stated
 from ...campaign.definition import ISOLATION as CHECKED_MODEL
 from ...campaign.engine import Budget
 from ...run.planning.plan import resolve_plan

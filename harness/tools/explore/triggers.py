@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from ...api.formatting import format_count
 from ...api.settings import Value, format_setting_value
+from ...api.text.formatting import format_count
 from ...run.planning.plan import Plan, list_declared_settings
 from .cells import Cell
 

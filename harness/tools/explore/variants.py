@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from ...api.disk_settings import DISK_IMAGE_MOUNT
+from ...api.config.disk_settings import DISK_IMAGE_MOUNT
 from ...api.errors import UserError
 from ...api.schedule import Schedule
 from ...api.settings import ANY

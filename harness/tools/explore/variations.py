@@ -8,9 +8,9 @@ from collections.abc import Collection, Mapping
 import msgspec
 
 from ...api.errors import UserError
+from ...api.features.variations import Variation
 from ...api.front_end import find_front_end
 from ...api.spec import Spec
-from ...api.variations import Variation
 from ...run.planning.plan import Plan, resolve_plan
 from .guarantees import get_fixed_settings, list_costs
 

@@ -10,9 +10,9 @@ from typing import Literal
 import msgspec
 from msgspec.structs import replace
 
+from ...api.config.node_times import START_TIME
 from ...api.history.history import History
 from ...api.impact import Bounds, FaultSpan, Impact, Outage
-from ...api.node_times import START_TIME
 from ...histories.analysis.fault_intervals import find_fault_intervals
 from ...impact.spans import to_seconds
 

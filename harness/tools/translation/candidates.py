@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
+from ...api.bugs.releases import ModelledRun
 from ...api.fault_kind import STEP, WAIT, get_fault_kind
-from ...api.releases import ModelledRun
 from ...api.schedule import Fault, Schedule
 from ...api.spec import Spec
 from ...campaign.shrink.case import replace_spec_fields

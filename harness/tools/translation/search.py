@@ -13,11 +13,11 @@ import msgspec
 
 from ...api import registry
 from ...api.durations import get_failover_ms
-from ...api.hit_rate import HitRate
 from ...api.probes import pin_schedule
 from ...api.results import Blame
 from ...api.spec import Spec
 from ...campaign.engine import Budget
+from ...campaign.hit_rate import HitRate
 from ...campaign.process_pool import ProcessPool
 from ...campaign.runs import Finding
 from ...campaign.shrink.case import Case, replace_spec_fields

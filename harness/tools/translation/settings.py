@@ -10,16 +10,16 @@ from typing import Any
 import msgspec
 
 from ...api import registry
+from ...api.bugs.releases import ModelledRun
+from ...api.config.profiles import merge_profile_with_user_settings
 from ...api.errors import UserError
 from ...api.failures import FLAW
 from ...api.front_end import find_front_end
-from ...api.profiles import merge_profile_with_user_settings
-from ...api.releases import ModelledRun
 from ...api.schedule import Condition, Fault, Schedule
 from ...api.settings import format_setting_value
 from ...api.spec import Spec
 from ...api.system import System
-from ...api.versions import Version
+from ...api.text.versions import Version
 from ...campaign.shrink.case import OPS_LIMIT, replace_spec_fields
 from ...explain import needed_steps
 from ...faults import ticks

@@ -10,10 +10,10 @@ import msgspec
 
 from ...api.errors import UserError
 from ...api.fault_kind import get_fault_kind
+from ...api.features.roles import RoleTracker
 from ...api.history.history import History
 from ...api.history.ops import Op
 from ...api.node import NodeEvent
-from ...api.roles import RoleTracker
 from ...api.schedule import Fault
 from ...api.system import ClusterView, System
 from ...api.topology import Link, Topology

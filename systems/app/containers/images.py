@@ -13,8 +13,8 @@ from typing import Any
 
 import msgspec
 
-from ....harness.api.containers import Container, Image
 from ....harness.api.errors import UserError
+from ....harness.api.features.containers import Container, Image
 from .launcher import Launch, build_unshare_command, get_container_directory
 from .reference import parse_container_command
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import msgspec
 
 from ....harness.adapters.single_file.compose import read_compose_container
-from ....harness.api.containers import Container, Image
 from ....harness.api.errors import UserError
+from ....harness.api.features.containers import Container, Image
 from ....harness.tools.app.endpoints import COMPOSE_SCHEME, IMAGE_SCHEME
 
 DEFAULT_COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")

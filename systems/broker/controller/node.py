@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from ....harness.api.abstract_state import expose_state
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
+from ....harness.api.features.abstract_state import expose_state
 from ....harness.api.node import NodeEnvironment
 from ...raft.core import RaftConfig
 from ...raft.messages import VoteRequest

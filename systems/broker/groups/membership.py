@@ -16,8 +16,8 @@ from kio.schema.errors import ErrorCode
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
-from ....harness.api.formatting import join_names_as_english_list
 from ....harness.api.node import NodeEnvironment
+from ....harness.api.text.formatting import join_names_as_english_list
 from ..interfaces import KafkaError
 from ..observation.events import GroupGeneration, GroupMemberExpired, GroupMemberReplaced
 from .expiry import get_subscribed_topics

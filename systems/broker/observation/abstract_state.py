@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ....harness.api.abstract_state import Feature, NodeState, OutdatedReplica
+from ....harness.api.features.abstract_state import Feature, NodeState, OutdatedReplica
 from ....harness.api.node import NodeEvent
 from ....harness.api.topology import Topology
 

@@ -12,9 +12,9 @@ from kio.schema.errors import ErrorCode
 from kio.schema.index import api_key_map
 from msgspec import UNSET, UnsetType
 
-from ....harness.api import client_steps
-from ....harness.api.app_input import INPUT_ID_PREFIX
-from ....harness.api.client_activity import HARNESS
+from ....harness.api.clients import client_steps
+from ....harness.api.clients.client_activity import HARNESS
+from ....harness.api.config.app_input import INPUT_ID_PREFIX
 from ...clients.kafka.wire.messages import to_milliseconds
 from ..groups.assignment_codec import decode_assignment, decode_owned_partitions
 from ..interfaces import Broker, Handler, RequestContext

@@ -18,7 +18,7 @@ from ....harness.api.events import (
     Truncates,
     format_event_field_value,
 )
-from ....harness.api.formatting import join_names_as_english_list
+from ....harness.api.text.formatting import join_names_as_english_list
 from ...raft.votes import Vote
 
 # Controllers.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ....harness.api.client_activity import HARNESS
+from ....harness.api.clients.client_activity import HARNESS
 from ....harness.api.node import NodeEnvironment
 from ...clients.kafka.wire.file_records import Records
 from ..interfaces import RequestContext

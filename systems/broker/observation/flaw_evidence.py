@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ....harness.api.bugs.releases import FlawEvidence
 from ....harness.api.events import decode_event, index_event_classes_by_kind
 from ....harness.api.node import NodeEvent
-from ....harness.api.releases import FlawEvidence
 from .events import FlawActed, LeaderElected, Truncated
 
 _EVENTS = index_event_classes_by_kind((FlawActed, LeaderElected, Truncated))

@@ -10,7 +10,7 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
-from ....harness.api.client_activity import HARNESS
+from ....harness.api.clients.client_activity import HARNESS
 from ....harness.api.node import NodeEnvironment
 from ..interfaces import Handler, RequestContext
 from ..protocol.server import Throttled

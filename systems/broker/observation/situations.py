@@ -14,8 +14,8 @@ from ....harness.api.events import (
     find_event_classes_in_module,
     index_event_classes_by_kind,
 )
+from ....harness.api.features.roles import RoleTracker
 from ....harness.api.node import NodeEvent
-from ....harness.api.roles import RoleTracker
 from . import events as said
 
 SITUATIONS: dict[str, str] = {

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from ....harness.api.events import Event
+from ....harness.api.features.roles import RoleTracker
 from ....harness.api.logs import ReplicatedLog
-from ....harness.api.roles import RoleTracker
 from ....harness.api.topology import Topology
 from ..coordination.coordinator_log import OFFSETS, TRANSACTIONS, compute_coordinator_partition
 

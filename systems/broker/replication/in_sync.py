@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
-from ....harness.api.formatting import join_names_as_english_list
+from ....harness.api.text.formatting import join_names_as_english_list
 from ..differences import report_violation
 from ..observation.events import IsrExpanded, IsrShrunk
 from . import isr as isr_rules

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from kio.schema.errors import ErrorCode
 
-from ....harness.api import client_steps
+from ....harness.api.clients import client_steps
 from ...clients.kafka.wire import messages
 from ...clients.kafka.wire.frames import Encoded, Streamed
 from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service

@@ -13,9 +13,9 @@ import aio_pika
 from aio_pika.exceptions import AMQPError, InvalidFrameError, PublishError
 
 from ....harness.api.capabilities import DefiniteFailure, Delivery
-from ....harness.api.client_reports import ImpossibleReply, report_reply
+from ....harness.api.clients.client_reports import ImpossibleReply, report_reply
+from ....harness.api.clients.exchanges import trace
 from ....harness.api.cluster import Cluster
-from ....harness.api.exchanges import trace
 from ..values import (
     decode_text,
 )

@@ -7,7 +7,7 @@ from typing import Any
 
 from ....harness.adapters.homogeneous import HomogeneousSystem
 from ....harness.api.anomalies import Cause
-from ....harness.api.credentials import Credentials
+from ....harness.api.config.credentials import Credentials
 from ....harness.api.settings import Scope
 
 client = Scope("client")

@@ -21,9 +21,9 @@ from cassandra import protocol as cql
 
 from ....harness.api import client_clock
 from ....harness.api.capabilities import DefiniteFailure, Read
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
+from ....harness.api.clients.exchanges import trace
 from ....harness.api.cluster import Cluster
-from ....harness.api.exchanges import trace
 from ..session import Session, client_host_number, get_node_addresses, get_node_names
 from ..values import (
     CODEC_ERRORS,

@@ -15,8 +15,8 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mappi
 from typing import Any, Protocol
 
 from ....harness.api.capabilities import Compacted, DefiniteFailure, Progress, Read, WatchEvent
+from ....harness.api.clients.exchanges import trace
 from ....harness.api.cluster import Cluster
-from ....harness.api.exchanges import trace
 from ....harness.api.node import Address
 from ..values import (
     decode_elements,

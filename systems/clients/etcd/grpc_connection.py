@@ -16,7 +16,7 @@ from urllib.parse import unquote
 
 import hpack
 
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 FRAME_HEADER = struct.Struct(">IBI")

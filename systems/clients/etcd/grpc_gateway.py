@@ -11,7 +11,7 @@ from typing import Any
 from google.protobuf.json_format import MessageToDict, ParseDict
 from google.protobuf.message import DecodeError
 
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
 from ....harness.api.node import Address
 from .gateway import translate_errors
 from .kv_service import MESSAGES, KvService

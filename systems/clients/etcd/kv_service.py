@@ -11,7 +11,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
 
 from ....harness.api.capabilities import DefiniteFailure
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
 from ....harness.api.node import Address
 from .gateway import DEFINITE_ERRORS, translate_errors
 from .grpc_connection import GrpcConnection, GrpcError

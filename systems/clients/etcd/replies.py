@@ -6,7 +6,7 @@ from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ....harness.api.client_reports import Defect, ImpossibleReply, report_reply
+from ....harness.api.clients.client_reports import Defect, ImpossibleReply, report_reply
 from ..values import find_repeated
 
 

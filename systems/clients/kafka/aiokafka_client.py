@@ -26,9 +26,9 @@ from ....harness.api.capabilities import (
     Producer,
     TopicPartition,
 )
+from ....harness.api.clients.log_records import adapt_producer
+from ....harness.api.config.log_settings import COMPRESSION, RECORD_FIELDS, VARIED_FETCHES
 from ....harness.api.errors import UserError
-from ....harness.api.log_records import adapt_producer
-from ....harness.api.log_settings import COMPRESSION, RECORD_FIELDS, VARIED_FETCHES
 from ....harness.api.node import Address
 from ....harness.api.probes import is_probe
 from . import kip890, open_transactions

@@ -7,12 +7,13 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
-from ....harness.api import log_settings, registry
+from ....harness.api import registry
 from ....harness.api.anomalies import Cause, get_anomaly_definition
 from ....harness.api.cluster import Cluster
+from ....harness.api.config import log_settings
+from ....harness.api.config.grace_periods import GracePeriods
 from ....harness.api.durations import derive_waits
 from ....harness.api.errors import UserError
-from ....harness.api.grace_periods import GracePeriods
 from ....harness.api.history.history import History
 from ....harness.api.logs import ReplicatedLog
 from ....harness.api.node import Address

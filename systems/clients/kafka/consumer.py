@@ -14,8 +14,8 @@ from aiokafka.structs import OffsetAndMetadata
 from aiokafka.structs import TopicPartition as LibraryPartition
 
 from ....harness.api.capabilities import CorruptRecord, EndOffset, Record, TopicPartition
-from ....harness.api.client_reports import report_reply
-from ....harness.api.log_records import strip_padding
+from ....harness.api.clients.client_reports import report_reply
+from ....harness.api.clients.log_records import strip_padding
 from .assignors import create_assignors
 from .consumer_membership import ConsumerMembership
 from .end_offsets import fetch_end_offsets_with_epochs

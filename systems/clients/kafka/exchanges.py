@@ -9,7 +9,7 @@ from typing import Any
 from aiokafka.conn import AIOKafkaConnection
 from aiokafka.coordinator.protocol import ConsumerProtocolMemberAssignment
 
-from ....harness.api.exchanges import TRACER, Request
+from ....harness.api.clients.exchanges import TRACER, Request
 from ..values import CODEC_ERRORS
 from .fetch_limits import has_whole_batch
 from .request_trace import ERROR_NAMES

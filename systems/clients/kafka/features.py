@@ -8,10 +8,10 @@ from typing import Any
 
 from ....harness.api import registry
 from ....harness.api.capabilities import Consumer, Groups, TopicPartition
+from ....harness.api.config.log_settings import VISIBILITY_DELAY
 from ....harness.api.errors import UserError
-from ....harness.api.formatting import format_count
-from ....harness.api.log_settings import VISIBILITY_DELAY
 from ....harness.api.settings import Scope
+from ....harness.api.text.formatting import format_count
 from ....harness.api.wire_protocol import PROBE_TIMEOUT, Feature
 from .negotiation import REQUESTS
 from .request_trace import trace_failures

@@ -9,7 +9,7 @@ from typing import Any
 
 from aiokafka.protocol.fetch import FetchRequest
 
-from ....harness.api.log_records import draw_fetch_limit
+from ....harness.api.clients.log_records import draw_fetch_limit
 
 SOFT_LIMITS_VERSION = 3
 """From this version of Fetch, the first batch of a response is returned whatever its size (KIP-74)."""

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 from zlib import crc32
 
-from ....harness.api.client_reports import Defect, report_reply
+from ....harness.api.clients.client_reports import Defect, report_reply
 
 Headers = Sequence[tuple[str, bytes | None]]
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from ....harness.api.errors import UserError, make_unknown_name_error
-from ....harness.api.masking import is_secret_name, register_secret_for_masking
+from ....harness.api.text.masking import is_secret_name, register_secret_for_masking
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")

@@ -6,7 +6,7 @@ from typing import Any
 
 from aiokafka.conn import AIOKafkaConnection
 
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
 from ..values import CODEC_ERRORS
 
 _handle_frame = AIOKafkaConnection._handle_frame

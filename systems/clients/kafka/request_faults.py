@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from ....harness.api import request_delay
 from ....harness.api.errors import make_unknown_name_error
+from ....harness.api.injection import request_delay
 from ....harness.api.settings import Scope
 from .wire.request_matching import API_KEYS, NODE_API_KEYS
 

@@ -13,8 +13,8 @@ from typing import Any, cast
 import hiredis
 
 from ....harness.api.capabilities import DefiniteFailure
-from ....harness.api.client_reports import Defect, report_reply
-from ....harness.api.exchanges import trace
+from ....harness.api.clients.client_reports import Defect, report_reply
+from ....harness.api.clients.exchanges import trace
 from ....harness.api.node import Address
 
 Command = tuple[str | bytes | int, ...]

@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
 from .connection import Command, ErrorReply, RedisConnection, quote
 
 REJECTIONS = ("LOADING ", "READONLY ", "EXECABORT ")

@@ -18,17 +18,17 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ....harness.api.blame import fill_default_settings
 from ....harness.api.capabilities import DefiniteFailure, Indeterminate
 from ....harness.api.cluster import Cluster
+from ....harness.api.config.stated_guarantee import ISOLATION as GUARANTEED
+from ....harness.api.config.stated_guarantee import Terms, get_stated
+from ....harness.api.diagnosis.blame import fill_default_settings
 from ....harness.api.errors import UserError
 from ....harness.api.history.history import History
-from ....harness.api.masking import register_public_names
 from ....harness.api.node import Address
 from ....harness.api.node_process import NodeFile
 from ....harness.api.results import Anomaly
-from ....harness.api.stated_guarantee import ISOLATION as GUARANTEED
-from ....harness.api.stated_guarantee import Terms, get_stated
+from ....harness.api.text.masking import register_public_names
 from ....harness.api.topology import Topology
 from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Monitor
 from ..session import client_host_number

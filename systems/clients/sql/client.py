@@ -11,9 +11,9 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from ....harness.api.capabilities import DefiniteFailure, Indeterminate, MicroOperation, Transaction
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
+from ....harness.api.clients.exchanges import trace
 from ....harness.api.errors import UserError
-from ....harness.api.exchanges import trace
 from ..values import (
     decode_elements,
     decode_row,

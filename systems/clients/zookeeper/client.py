@@ -29,9 +29,9 @@ from kazoo.protocol.serialization import (
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from ....harness.api.capabilities import DefiniteFailure, Read
-from ....harness.api.client_reports import report_reply
+from ....harness.api.clients.client_reports import report_reply
+from ....harness.api.clients.exchanges import trace
 from ....harness.api.cluster import Cluster
-from ....harness.api.exchanges import trace
 from ..session import Session, get_node_addresses, get_node_names
 from ..values import (
     decode_elements,

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from ....harness.adapters.homogeneous import HomogeneousSystem, SafeSettings
 from ....harness.api.anomalies import Cause
 from ....harness.api.cluster import Cluster
+from ....harness.api.features.storage_checks import ReplicaDigest
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.settings import Scope
-from ....harness.api.storage_checks import ReplicaDigest
 
 client = Scope("client")
 READS = client(

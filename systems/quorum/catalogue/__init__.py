@@ -4,8 +4,8 @@ grouped by component.
 
 from __future__ import annotations
 
-from ....harness.api.catalogue import Entry, attach_schedules  # noqa: F401
-from ....harness.api.catalogue_files import load_catalogue, load_hazards
+from ....harness.api.bugs.catalogue import Entry, attach_schedules  # noqa: F401
+from ....harness.api.bugs.catalogue_files import load_catalogue, load_hazards
 
 CATALOGUE: tuple[Entry, ...] = load_catalogue(
     __name__,

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from typing import Any
 
-from ....harness.api.formatting import join_names_as_english_list
+from ....harness.api.text.formatting import join_names_as_english_list
 from ..replication import Replication
 from ..ring import Ring
 from .state import Member, RingState

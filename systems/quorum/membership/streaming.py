@@ -13,7 +13,7 @@ from bisect import bisect_right
 
 import msgspec
 
-from ....harness.api.formatting import join_names_as_english_list
+from ....harness.api.text.formatting import join_names_as_english_list
 from ..events import BootstrapSkipped, RangesFetched
 from ..transfer import Transfer
 from ..violations import ALL_KEYS, report_violation

@@ -12,7 +12,7 @@ from chaos_harness.checkers.app.explain.external_totals import ExternalTotalsAna
 from chaos_harness.checkers.app.aggregates.totals import Total
 from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inputs
 from chaos_harness.checkers.app.final_reads import Observations
-from chaos_harness.harness.api.client_activity import ClientActivity
+from chaos_harness.harness.api.clients.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.tools.app.comparison import Input
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from chaos_harness.harness.api.client_activity import FAILED_CALL
+from chaos_harness.harness.api.clients.client_activity import FAILED_CALL
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.systems.broker.log.batch import build_batch, parse_batch_header
 from chaos_harness.systems.broker.log.records import encode_record

@@ -11,7 +11,7 @@ from chaos_harness.checkers.app.explain.external_duplicates import diagnose_exte
 
 from chaos_harness.checkers.app.explain.idempotence import count_redelivered_inputs
 from chaos_harness.checkers.app.final_reads import Observations
-from chaos_harness.harness.api.client_activity import ClientActivity
+from chaos_harness.harness.api.clients.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.tools.app.comparison import Input, InputAnomaly, Output
 from chaos_harness.harness.tools.app.matching import distinct_id_extractor

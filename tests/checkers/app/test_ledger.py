@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from chaos_harness.checkers.app.causes.entries import Entry, Writes
 from chaos_harness.checkers.app.causes.ledger import Ledger
 from chaos_harness.checkers.app.causes.run import Run
-from chaos_harness.harness.api.client_activity import ClientActivity, Fetched
+from chaos_harness.harness.api.clients.client_activity import ClientActivity, Fetched
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.tools.app.comparison import Input, Output
 from tests.checkers.app.app_scenarios import S, traced_events

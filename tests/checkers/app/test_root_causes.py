@@ -12,7 +12,7 @@ import pytest
 from chaos_harness.checkers.app.explain.causes import find_root_cause_of_anomaly
 from chaos_harness.checkers.app.explain.context import DiagnosisContext
 
-from chaos_harness.harness.api.client_activity import ClientActivity
+from chaos_harness.harness.api.clients.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.tools.app.comparison import Input, InputAnomaly, Output
 from tests.checkers.app.app_runs import Named, assert_named, observed, possible, run

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from chaos_harness.harness.api.catalogue_files import read_catalogue_file
+from chaos_harness.harness.api.bugs.catalogue_files import read_catalogue_file
 from chaos_harness.harness.api.schedule import Fault
 
 ENTRY = """

@@ -7,8 +7,8 @@ import pytest
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.events import Event, Holds, Meaning, describe_events
+from chaos_harness.harness.api.features.roles import RoleTracker
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.api.roles import RoleTracker
 from chaos_harness.reports.lanes import build_lanes
 
 

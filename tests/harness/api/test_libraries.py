@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from chaos_harness import UserError
-from chaos_harness.harness.api import libraries
+from chaos_harness.harness.api.clients import libraries
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 

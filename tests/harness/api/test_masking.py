@@ -14,8 +14,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.adapters.single_file.masked_copy import mask_secrets_in_adapter_source
-from chaos_harness.harness.api import masking, registry
+from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.text import masking
 from chaos_harness.harness.run.execution.run_secrets import expand_environment_references
 from tests.seeds import examples
 

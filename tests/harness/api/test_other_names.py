@@ -3,7 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
-from chaos_harness.harness.api.other_names import suggest_name
+from chaos_harness.harness.api.text.other_names import suggest_name
 from chaos_harness.harness.cli.group import chaos
 
 

@@ -4,12 +4,12 @@ import pytest
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.product_settings import (
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.api.text.product_settings import (
     explain_unknown_setting,
     load_equivalents,
     load_known_setting_names,
 )
-from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.definition import Test
 from chaos_harness.harness.campaign.ineffective_options import describe_ignored_settings
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options

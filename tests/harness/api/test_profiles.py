@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.config.profiles import merge_profile_with_user_settings
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.profiles import merge_profile_with_user_settings
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults as resolve_settings
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.planning.plan import resolve_plan

@@ -6,8 +6,8 @@ import pytest
 from msgspec import UNSET
 
 from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.diagnosis.units import EXAMINED, add_units, count_examined, read_units
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.api.units import EXAMINED, add_units, count_examined, read_units
 
 
 def found(checker, name, measures, **fields):

@@ -1,6 +1,6 @@
 import pytest
 
-from chaos_harness.harness.api.versions import find_versions, parse_numbers, parse_series, parse_version
+from chaos_harness.harness.api.text.versions import find_versions, parse_numbers, parse_series, parse_version
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import (
+from chaos_harness.harness.api.bugs.catalogue import (
     Entry,
     Kind,
     make_run_spec_with_random_faults,

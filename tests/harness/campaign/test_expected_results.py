@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from chaos_harness.harness.api.hazards import UnshownHazard
+from chaos_harness.harness.api.bugs.hazards import UnshownHazard
 from chaos_harness.harness.api.results import AblationResult, Anomaly, UnsafeSetting, Verdict
 from chaos_harness.harness.campaign.decision import FailureWatch, Requirements, decide
 from chaos_harness.harness.campaign.expected_results import (

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 import chaos_harness
 from chaos_harness import RunResult, UserError, Verdict, check_limits
-from chaos_harness.harness.api.hazards import UnshownHazard
+from chaos_harness.harness.api.bugs.hazards import UnshownHazard
 from chaos_harness.harness.api.impact import NO_READS, Impact, Loss, Outage, Period
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.conditions import GateTest

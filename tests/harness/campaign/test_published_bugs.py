@@ -12,8 +12,8 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
+from chaos_harness.harness.api.bugs.published_bugs import Insertion, Measurement, PublishedBug, Side
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.published_bugs import Insertion, Measurement, PublishedBug, Side
 from chaos_harness.harness.campaign.published_bugs import packages, reproduce
 from chaos_harness.harness.campaign.published_bugs.record import DRIVERS, FILES, load_track_record
 from chaos_harness.harness.cli.bugs import command

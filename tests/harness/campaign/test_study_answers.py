@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos_harness.harness.api.hazards import UnshownHazard
+from chaos_harness.harness.api.bugs.hazards import UnshownHazard
 from chaos_harness.harness.api.impact import Downtime, FaultSpan, Latency, Outage
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.standard_failures import NO_FAULT, make_failure

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pyarrow import parquet
 
+from chaos_harness.harness.api.bugs.hazards import UnshownHazard
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.hazards import UnshownHazard
 from chaos_harness.harness.api.impact import (
     FaultSpan,
     Impact,

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from chaos_harness.harness.api.formatting import format_seconds
+from chaos_harness.harness.api.text.formatting import format_seconds
 from chaos_harness.harness.cli.group import chaos
 
 

@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from chaos_harness.harness.api.disk_stall import check_disk_stall_support
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.clusters.local.disk_stall import DiskStall
+from chaos_harness.harness.disk.stall import check_disk_stall_support
 from chaos_harness.harness.nodes.process_tree import signal_process_tree
 
 SERVER = """

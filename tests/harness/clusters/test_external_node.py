@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.external_server import ExternalServer
+from chaos_harness.harness.api.features.external_server import ExternalServer
 from chaos_harness.harness.api.topology import NodeInfo
 from chaos_harness.harness.clusters.local.external_node import ExternalNode, UndoWatchdog
 from chaos_harness.harness.nodes import undo_helper

@@ -6,9 +6,9 @@ import struct
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.injection.request_delay import RequestDelay
+from chaos_harness.harness.api.injection.request_orders import RequestOrders
 from chaos_harness.harness.api.node import Address
-from chaos_harness.harness.api.request_delay import RequestDelay
-from chaos_harness.harness.api.request_orders import RequestOrders
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.clusters.links import Links
 from chaos_harness.harness.run.execution.execute import execute_spec

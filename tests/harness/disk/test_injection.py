@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from chaos_harness.harness.api.disk_faults import OPERATIONS, Hit, Trigger
+from chaos_harness.harness.api.injection.disk_faults import OPERATIONS, Hit, Trigger
 from chaos_harness.harness.clusters.layer_disk import LayerDisk
 from chaos_harness.harness.clusters.run_id import new_run_id
 

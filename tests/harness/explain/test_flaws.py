@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
+from chaos_harness.harness.api.bugs.releases import FlawEvidence
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
-from chaos_harness.harness.api.releases import FlawEvidence
 from chaos_harness.harness.api.results import (
     LAST_PROGRESS,
     Anomaly,

@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from chaos_harness.harness.api.client_reports import report_reply
+from chaos_harness.harness.api.clients.client_reports import report_reply
 from chaos_harness.harness.api.failures import STALL, Failure
 from chaos_harness.harness.api.probes import without_probes
 from chaos_harness.harness.api.results import Verdict

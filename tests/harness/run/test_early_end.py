@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import make_scripted_spec
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op

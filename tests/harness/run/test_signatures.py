@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos_harness.harness.api.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.failures import ACCEPT_AS, SIGNATURE, Failure
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.history.ops import NEMESIS

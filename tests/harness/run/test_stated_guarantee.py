@@ -6,10 +6,10 @@ import pytest
 from chaos_harness.checkers.transactions.checker import ElleChecker, get_consistency_model
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.config.stated_guarantee import Terms
 from chaos_harness.harness.api.history.history import History, build_history
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.api.stated_guarantee import Terms
 from chaos_harness.harness.run.checking.stated_guarantee import describe_terms, review_blame
 from chaos_harness.reports.blame import describe_blame
 

@@ -6,7 +6,7 @@ import contextlib
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.exchanges import TRACER, Request, trace
+from chaos_harness.harness.api.clients.exchanges import TRACER, Request, trace
 from chaos_harness.harness.api.failures import Failure
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.results import Anomaly, TimelineEntry

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from chaos_harness.harness.api.request_delay import RequestDelay
+from chaos_harness.harness.api.injection.request_delay import RequestDelay
 from tests.harness.sim.toy import ask, lines, run, started
 
 

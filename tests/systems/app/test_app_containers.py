@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from chaos_harness.harness.api.containers import Container, Image
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.features.containers import Container, Image
 from chaos_harness.harness.tools.app.endpoints import is_container_app
 from chaos_harness.systems.app.config_template import substitute_placeholders
 from chaos_harness.systems.app.containers.images import _describe_launch

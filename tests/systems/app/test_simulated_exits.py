@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from simulated_runs import build_spec, summarize
 
-from chaos_harness.harness.api.client_activity import EXIT_MARK
+from chaos_harness.harness.api.clients.client_activity import EXIT_MARK
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.app.coroutine_entry import validate_entry_point
 

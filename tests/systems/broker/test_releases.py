@@ -9,9 +9,9 @@ import pytest
 from markdown.extensions.toc import slugify
 
 from chaos_harness.harness.api.anomalies import Cause, get_anomaly_descriptions
-from chaos_harness.harness.api.releases import includes_anomaly
+from chaos_harness.harness.api.bugs.releases import includes_anomaly
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.api.versions import Version, parse_version
+from chaos_harness.harness.api.text.versions import Version, parse_version
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.systems.broker.differences import list_active

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.versions import Version
+from chaos_harness.harness.api.text.versions import Version
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.broker.releases import RELEASES
 

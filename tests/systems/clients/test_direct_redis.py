@@ -7,7 +7,7 @@ import hiredis
 import pytest
 
 from chaos_harness import DefiniteFailure
-from chaos_harness.harness.api.client_reports import ImpossibleReply
+from chaos_harness.harness.api.clients.client_reports import ImpossibleReply
 from chaos_harness.harness.api.node import Address, NodeEvent
 from chaos_harness.harness.api.topology import Topology
 from chaos_harness.systems.clients.redis import routing

@@ -9,7 +9,7 @@ from aiokafka.errors import KafkaError
 
 from chaos_harness import DefiniteFailure
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.client_reports import receiving_reports
+from chaos_harness.harness.api.clients.client_reports import receiving_reports
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.api.topology import NodeInfo, Topology
 

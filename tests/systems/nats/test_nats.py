@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from chaos_harness import DefiniteFailure, Fault, Spec, UserError
-from chaos_harness.harness.api.credentials import Credentials
+from chaos_harness.harness.api.config.credentials import Credentials
 from chaos_harness.harness.api.node import Address
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.systems.nats import administration, client

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from chaos_harness.harness.api.credentials import Credentials
+from chaos_harness.harness.api.config.credentials import Credentials
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
 from chaos_harness.harness.api.spec import Spec

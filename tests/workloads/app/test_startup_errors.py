@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from chaos_harness.harness.api.client_activity import EXIT_MARK
+from chaos_harness.harness.api.clients.client_activity import EXIT_MARK
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.systems.broker.observation.client_reports import ClientReports

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from kio.schema.errors import ErrorCode
 
-from chaos_harness.harness.api.log_records import add_padding, strip_padding
-from chaos_harness.harness.api.log_settings import EXACT_OFFSETS, VISIBILITY_DELAY
+from chaos_harness.harness.api.clients.log_records import add_padding, strip_padding
+from chaos_harness.harness.api.config.log_settings import EXACT_OFFSETS, VISIBILITY_DELAY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.broker.system import BrokerSystem

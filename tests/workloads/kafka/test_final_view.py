@@ -4,8 +4,8 @@ import random
 
 import pytest
 
+from chaos_harness.harness.api.config.grace_periods import SLACK_MS, GracePeriods
 from chaos_harness.harness.api.generators import Context
-from chaos_harness.harness.api.grace_periods import SLACK_MS, GracePeriods
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.workload import Invocation, ok
 from chaos_harness.harness.run.planning.plan import resolve_plan

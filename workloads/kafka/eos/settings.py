@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ....harness.api.log_settings import (
+from ....harness.api.config.log_settings import (
     BEYOND_END,
     CONTRACT_SETTINGS,
     FINAL_SENTINEL,

@@ -25,18 +25,18 @@ from typing import Any
 from ....harness.api.anomalies import Cause
 from ....harness.api.capabilities import Groups, TopicPartition
 from ....harness.api.checker import CheckContext
-from ....harness.api.errors import UserError
-from ....harness.api.expiry import Party
-from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
-from ....harness.api.history.history import History
-from ....harness.api.impact import Measure
-from ....harness.api.log_settings import (
+from ....harness.api.config.log_settings import (
     BEYOND_END,
     CONTRACT_SETTINGS,
     FINAL_SENTINEL,
     PADDING,
     VARIED_FETCHES,
 )
+from ....harness.api.errors import UserError
+from ....harness.api.expiry import Party
+from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
+from ....harness.api.history.history import History
+from ....harness.api.impact import Measure
 from ....harness.api.permitted_anomalies import Cost, Strain
 from ....harness.api.results import Blame, Result
 from ....harness.api.settings import Setting, Value

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ....harness.api.config.grace_periods import SLACK_MS, GracePeriods
+from ....harness.api.config.log_settings import FINAL_PROGRESS
 from ....harness.api.generators import Context, Generator, Phases, Wait
-from ....harness.api.grace_periods import SLACK_MS, GracePeriods
-from ....harness.api.log_settings import FINAL_PROGRESS
 from ....harness.api.workload import Completion, Invocation
 from .draining import RETRY_MS, BacklogDrain
 from .final_read import ReadBack

@@ -23,9 +23,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ....harness.api.capabilities import Consumer, Log, Producer, Record, TopicPartition
+from ....harness.api.config.grace_periods import GracePeriods
+from ....harness.api.config.log_settings import BEYOND_END
 from ....harness.api.generators import Context, Wait
-from ....harness.api.grace_periods import GracePeriods
-from ....harness.api.log_settings import BEYOND_END
 from ....harness.api.workload import Completion, Invocation, ok
 from .records import (
     PROGRAMMING_ERRORS,

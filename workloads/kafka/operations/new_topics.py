@@ -15,10 +15,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from ....harness.api.capabilities import Log, TopicListing
+from ....harness.api.config.grace_periods import SLACK_MS, GracePeriods
+from ....harness.api.config.log_settings import NEW_TOPIC_INTERVAL
 from ....harness.api.errors import UserError
 from ....harness.api.generators import BySlot, Context, Generator, Phases, Wait
-from ....harness.api.grace_periods import SLACK_MS, GracePeriods
-from ....harness.api.log_settings import NEW_TOPIC_INTERVAL
 from ....harness.api.workload import Completion, Invocation, Test, info, ok
 from .draining import UntilDone
 from .final_read import ReadBack

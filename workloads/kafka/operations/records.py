@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Sequence
 from typing import Any
 
 from ....harness.api.capabilities import CorruptRecord, Record, TopicPartition
-from ....harness.api.client_reports import report_if_bug
+from ....harness.api.clients.client_reports import report_if_bug
 from ....harness.api.workload import Completion, fail
 
 PROGRAMMING_ERRORS = (TypeError, AttributeError, NameError, AssertionError)

@@ -19,8 +19,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ....harness.api.capabilities import DefiniteFailure, Log, Producer, Sent
+from ....harness.api.config.log_settings import RECORD_FIELDS
 from ....harness.api.generators import Context, Stateless
-from ....harness.api.log_settings import RECORD_FIELDS
 from ....harness.api.workload import Completion, Invocation, fail, info, ok
 from .records import PROGRAMMING_ERRORS, describe_error, parse_topic_partition_name
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ....harness.api.capabilities import Log
-from ....harness.api.log_settings import TOPIC_RETENTION
+from ....harness.api.config.log_settings import TOPIC_RETENTION
 from ....harness.api.workload import Test
 
 

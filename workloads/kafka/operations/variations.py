@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ....harness.api.features.variations import Variation
 from ....harness.api.settings import Scope, Setting
-from ....harness.api.variations import Variation
 
 LONG_HOLD_MS = 3_000
 

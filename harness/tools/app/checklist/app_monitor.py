@@ -10,8 +10,8 @@ import itertools
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
 
-from ....api.app_input import HTTP_INPUT
-from ....api.client_activity import DECIDED, GENERATION, HARNESS, TRANSACTION
+from ....api.clients.client_activity import DECIDED, GENERATION, HARNESS, TRANSACTION
+from ....api.config.app_input import HTTP_INPUT
 from ....api.history.ops import Op
 from ....api.node import NodeEvent
 from .instances import Instances

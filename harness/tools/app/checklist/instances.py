@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container
 
-from ....api.client_activity import CLIENT_HOST, HARNESS
+from ....api.clients.client_activity import CLIENT_HOST, HARNESS
 from ....api.node import NodeEvent
 
 

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ....api.app_input import get_input_topics
+from ....api.config.app_input import get_input_topics
 from ....api.pacer import RunPacer
 from ....api.scenarios import WARM_UP, Execution
 from ....api.schedule import Fault, ScenarioStep, Schedule

@@ -7,7 +7,14 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from ....api.client_steps import COMMIT, FETCH, OUTPUT, PRODUCE, TRANSACTION_COMMIT, UNACKNOWLEDGED_OUTPUT
+from ....api.clients.client_steps import (
+    COMMIT,
+    FETCH,
+    OUTPUT,
+    PRODUCE,
+    TRANSACTION_COMMIT,
+    UNACKNOWLEDGED_OUTPUT,
+)
 from ....api.cluster import Cluster
 
 

@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ....api.advice import Advice
-from ....api.releases import Difference
+from ....api.bugs.releases import Difference
 from ..experiments.flaws import Flaw, describe_flaw
 from ..quorum.scenarios import WRITE_HARMS
 from .advice import ADVICE

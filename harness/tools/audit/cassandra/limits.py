@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ....api.quantities import DAY_MS, HOUR_MS, SECOND_MS
+from ....api.text.quantities import DAY_MS, HOUR_MS, SECOND_MS
 from ..experiments.limits import Condition, Limit, LimitTest
 from ..model import Change, Origin, RiskName
 from ..quorum.cluster import Cluster

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ....api.advice import Advice
-from ....api.quantities import HOUR_MS
+from ....api.text.quantities import HOUR_MS
 from ..experiments.risks import RiskKind
 from ..model import Change, Origin, Risk, RiskName
 from ..quantities import format_duration

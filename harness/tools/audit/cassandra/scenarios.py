@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
-from ....api.quantities import YEAR_MS
+from ....api.text.quantities import YEAR_MS
 from ..experiments.failures import ScenarioGroup
 from ..model import RiskName
 from ..quorum import operations

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ....api.advice import Advice
 from ....api.errors import UserError, make_unknown_name_error
-from ....api.quantities import DAY_MS, HOUR_MS, RATE_FORM, parse_rate
+from ....api.text.quantities import DAY_MS, HOUR_MS, RATE_FORM, parse_rate
 from ..experiments.failures import SPARING_REPLICAS, Harm, ScenarioGroup
 from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest

@@ -7,8 +7,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from ....api.errors import UserError
-from ....api.quantities import HOUR_MS
 from ....api.spec import Spec
+from ....api.text.quantities import HOUR_MS
 from ....run.planning.plan import resolve_plan
 from ..quorum.cluster import QUORUM, Cluster
 from ..quorum.scenarios import TIMEOUTS, WORKLOAD

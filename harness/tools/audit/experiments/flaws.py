@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from ....api.advice import Advice
-from ....api.releases import Difference, includes_anomaly
+from ....api.bugs.releases import Difference, includes_anomaly
 from .failures import Harm, ScenarioGroup
 
 

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from ....api.quantities import SECOND_MS, YEAR_MS
+from ....api.text.quantities import SECOND_MS, YEAR_MS
 from ..model import Change, Origin
 from .failures import Harm
 from .observation import Observation

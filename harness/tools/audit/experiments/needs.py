@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from msgspec.structs import replace
 
 from ....api.errors import UserError, make_unknown_name_error
-from ....api.quantities import DURATION_FORM, HOUR_MS, SIZE_FORM, YEAR_MS, parse_duration, parse_size
 from ....api.results import Verdict
+from ....api.text.quantities import DURATION_FORM, HOUR_MS, SIZE_FORM, YEAR_MS, parse_duration, parse_size
 from ..model import Change, Need
 from .limits import (
     LONGEST_ABSENCE_MS,

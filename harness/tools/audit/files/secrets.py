@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 
 SECRET_HINT = re.compile(
     r"pass|pwd|secret|token|credential|jaas|private|user\.info|(?<![a-z])key(?![.-](de)?serializer)(?![a-z])"

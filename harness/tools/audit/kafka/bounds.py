@@ -12,7 +12,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from ....api.versions import parse_version
+from ....api.text.versions import parse_version
 from ..experiments.failures import MAX_REPLICAS
 from .config import Configuration
 from .config.defaults import (

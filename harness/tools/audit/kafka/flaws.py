@@ -11,9 +11,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from ....api.advice import Advice
-from ....api.releases import Difference, matches_any
+from ....api.bugs.releases import Difference, matches_any
 from ....api.spec import Spec
-from ....api.versions import Version, parse_version
+from ....api.text.versions import Version, parse_version
 from ..advice_table import add_warnings
 from ..experiments.failures import Harm, Scenario, ScenarioGroup
 from ..experiments.flaws import Flaw, FlawTest, describe_flaw

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ....api.releases import matches_any
+from ....api.bugs.releases import matches_any
 from .config import Configuration
 from .config.client_rules import IDEMPOTENCE
 from .config.defaults import IN_FLIGHT

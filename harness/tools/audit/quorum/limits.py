@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from ....api.expiry import ADVANCE_TIME, LENGTH
-from ....api.quantities import SECOND_MS
 from ....api.schedule import Fault
+from ....api.text.quantities import SECOND_MS
 from ..experiments.failures import Scenario, ScenarioGroup
 from ..experiments.runner import Trial
 from ..quantities import format_duration

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from ....api.errors import UserError
-from ....api.quantities import DAY_MS
 from ....api.spec import Spec
+from ....api.text.quantities import DAY_MS
 from ....run.planning.plan import resolve_plan
 from ..experiments.failures import MAX_REPLICAS, SPARING_REPLICAS, ScenarioGroup
 from ..experiments.limits import Limit, LimitTest

@@ -10,7 +10,7 @@ import msgspec
 from ....antithesis.properties import FailedEvaluation, Observations, Property, Status
 from ....antithesis.records import Kind
 from ....api.failures import FAILED_ASSERTION, FAILED_COMMAND
-from ....api.formatting import format_count
+from ....api.text.formatting import format_count
 
 FILE = "properties.json"
 FORMAT_VERSION = 1

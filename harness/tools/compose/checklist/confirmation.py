@@ -7,8 +7,8 @@ from enum import StrEnum
 from typing import Any
 
 from ....api.failures import FAILED_RECOVERY
-from ....api.formatting import format_count
-from ....api.hit_rate import HitRate
+from ....api.text.formatting import format_count
+from ....campaign.hit_rate import HitRate
 from .. import settings
 from ..scenarios import LONG_FAULT_MS, Scenario, split_name
 from ..summary import FindingGroup

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 from ....files import json_lines
 from ..request import Subject
 from ..testing.records import ScenarioRecord

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from ....api.formatting import format_count
 from ....api.schedule import Fault, ScenarioStep
+from ....api.text.formatting import format_count
 from ..point_faults import (
     ACTIONS,
     KIND,

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from ....api.errors import UserError
 from ....api.failures import is_accepted
-from ....api.formatting import format_count
+from ....api.text.formatting import format_count
 from .. import settings
 from ..scenarios import LEADER, Scenario, generate_extras, join_scenarios
 from ..summary import NO_CHECK, RunRow, ScenarioRow, format_budget

@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 
 from ....api.errors import UserError
 from ....api.failures import is_accepted
-from ....api.hit_rate import HitRate
 from ....api.results import Verdict
+from ....campaign.hit_rate import HitRate
 from .. import settings
 from ..point_faults import split_point
 from ..request import Subject

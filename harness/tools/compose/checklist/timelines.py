@@ -9,10 +9,10 @@ from pathlib import Path
 
 import msgspec
 
-from ....api.formatting import format_count
-from ....api.hit_rate import HitRate
 from ....api.results import Verdict
 from ....api.schedule import Fault
+from ....api.text.formatting import format_count
+from ....campaign.hit_rate import HitRate
 from .. import settings
 from ..request import Subject
 from ..scenarios import CATCH_UP, CPU, FAULT_TYPES, Scenario, Target, is_selected, name_scenario

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import msgspec
 from docker.errors import APIError, NotFound
 
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 from ..project.model import Project
 from .network import Network
 

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
 from ....api.node import NodeEvent
+from ....api.text.masking import mask_secrets_in_text
 from ....api.topology import Topology
 from ....clusters.client_tasks import TaskHost
 from ....clusters.run_id import RUN_ID_VARIABLE

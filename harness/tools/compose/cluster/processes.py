@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 
 MAX_OUTPUT_BYTES = 16_384
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from ....api.disk_settings import DISK_IMAGE_MB, DISK_IMAGE_MOUNT
+from ....api.config.disk_settings import DISK_IMAGE_MB, DISK_IMAGE_MOUNT
 from ....api.errors import UserError
 from ....clusters.disk_images.image import TOOLS, check_disk_image_support
 from ....clusters.disk_images.loop_devices import list_attached_images, remove_image

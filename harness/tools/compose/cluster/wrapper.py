@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 from ..project.command_line import CommandLine, parse_command_line
 from ..project.invocation import find_program
 from . import wrapper_client

@@ -15,7 +15,7 @@ import msgspec
 
 from ....adapters.single_file.compose_command import find_compose_command
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 
 TIMEOUT_S = 120
 MAX_ERROR_LINES = 12

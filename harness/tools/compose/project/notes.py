@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ....api.formatting import shorten_path
+from ....api.text.formatting import shorten_path
 from .model import Project
 from .mounts import get_source, is_allowed, list_bind_mounts, list_copied, list_uncopied
 from .permissions import Permissions

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
-from ....api import masking
+from ....api.text import masking
 from .invocation import Invocation
 from .variables import MACHINE_VARIABLES, REFERENCE, list_service_variables, read_environment
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import msgspec
 
-from ....api import masking
 from ....api.errors import UserError
+from ....api.text import masking
 from .. import settings
 from .invocation import Invocation
 from .private_values import load_values

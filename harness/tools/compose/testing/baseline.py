@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 
 from ....api.errors import UserError
-from ....api.formatting import format_count, shorten_path
-from ....api.masking import mask_secrets_in_text
 from ....api.results import Verdict
+from ....api.text.formatting import format_count, shorten_path
+from ....api.text.masking import mask_secrets_in_text
 from ..cluster.cluster import ComposeCluster
 from ..cluster.network import ClientLink
 from ..cluster.processes import CommandResult

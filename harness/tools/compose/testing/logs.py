@@ -7,7 +7,7 @@ import re
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 from ..cluster.instance import LogLine
 from .records import FAULT_MARKER
 

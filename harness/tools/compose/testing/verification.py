@@ -10,9 +10,9 @@ from functools import partial
 
 from ....api.errors import UserError
 from ....api.failures import CRASH, FAILED_CHECK, FAILED_RECOVERY
-from ....api.formatting import format_count
-from ....api.masking import mask_secrets_in_text
 from ....api.results import Verdict
+from ....api.text.formatting import format_count
+from ....api.text.masking import mask_secrets_in_text
 from ..cluster.cluster import ComposeCluster
 from ..cluster.containers import Exit
 from ..cluster.processes import CommandResult

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ....api.disk_faults import Hit
+from ....api.injection.disk_faults import Hit
 from ....disk import operations as ops
 from ....disk.losses import classify_path, list_damage
 from ....disk.model import DroppableOperation, Naming

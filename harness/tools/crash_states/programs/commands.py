@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
+from ....api.text.masking import mask_secrets_in_text
 from ....disk.sync_calls import SyncCalls
 from ....nodes.undo_watchdog import UndoWatchdog
 

@@ -6,7 +6,7 @@ import random
 from collections import Counter
 from typing import NamedTuple
 
-from ....api.disk_faults import Trigger
+from ....api.injection.disk_faults import Trigger
 from ..disk_errors import list_fallible_operations, name_error
 from .causes import Flaws
 from .workspace import Trace

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import msgspec
 
-from ....api.disk_faults import Hit
 from ....api.errors import UserError
+from ....api.injection.disk_faults import Hit
 from ....disk import operations as ops
 from ....nodes.end_with_parent import kill_self_when_parent_exits
 from ....run.stored.crash_state import FileEvent

@@ -6,9 +6,9 @@ from typing import Literal
 
 import msgspec
 
-from ....api.disk_faults import Trigger
-from ....api.masking import mask_secrets_in_text
+from ....api.injection.disk_faults import Trigger
 from ....api.results import Verdict
+from ....api.text.masking import mask_secrets_in_text
 from ....disk.model import Rules
 from ....run.stored.crash_state import FileEvent
 

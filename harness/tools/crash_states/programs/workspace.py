@@ -19,9 +19,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from ....api.disk_faults import Hit, Trigger
 from ....api.errors import UserError
-from ....api.masking import mask_secrets_in_text
+from ....api.injection.disk_faults import Hit, Trigger
+from ....api.text.masking import mask_secrets_in_text
 from ....disk import operations as ops
 from ....disk.layer import Layer, Summary
 from ....disk.sync_calls import SyncCalls

@@ -7,9 +7,9 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
-from ....api.abstract_state import Feature
 from ....api.durations import draw_log_uniform
-from ....api.message_hold import MESSAGE_HOLD
+from ....api.features.abstract_state import Feature
+from ....api.injection.message_hold import MESSAGE_HOLD
 from ....faults.actions import DURATION_MS, Action, ActionSet
 from ....faults.ticks import TickedInjector
 from . import moves, outdated

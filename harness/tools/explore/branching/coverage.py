@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
-from ....api.abstract_state import Feature, OutdatedReplica
 from ....api.events import RuleBroken, get_event_kind
-from ....api.message_hold import HeldMessage, MessageHold
+from ....api.features.abstract_state import Feature, OutdatedReplica
+from ....api.injection.message_hold import HeldMessage, MessageHold
 from ....api.node import NodeEvent
 from ....run.checking.event_pairs import EventPairFinder
 from ....run.planning.plan import Plan

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from ....api.durations import draw_log_uniform
-from ....api.message_hold import MESSAGE_HOLD
+from ....api.injection.message_hold import MESSAGE_HOLD
 from ....api.topology import PROGRAM, Topology
 from ....faults.actions import CLIENT, Action, group_hosts_by_role
 from .survey import Flow

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from ....api.message_hold import MESSAGE_HOLD
+from ....api.injection.message_hold import MESSAGE_HOLD
 from ....faults.actions import Action, ActionSet
 from ....faults.ticks import TickedInjector
 from .coverage import FeatureObserver

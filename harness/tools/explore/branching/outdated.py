@@ -10,8 +10,8 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from ....api.abstract_state import OutdatedReplica
 from ....api.durations import LogRange, get_timeouts
+from ....api.features.abstract_state import OutdatedReplica
 from ....api.logs import choose_log
 from ....api.schedule import Fault
 from ....faults.actions import Action

@@ -10,7 +10,7 @@ import random
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from ....api.disk_settings import DISK_FLUSH_SETUP
+from ....api.config.disk_settings import DISK_FLUSH_SETUP
 from ....api.schedule import Fault
 from ....api.settings import ANY
 from ....faults import bursts

@@ -13,8 +13,8 @@ import random
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from ....api.disk_faults import DISK_LAYER_KINDS, draw_crash_point, draw_error_point
 from ....api.history.history import History
+from ....api.injection.disk_faults import DISK_LAYER_KINDS, draw_crash_point, draw_error_point
 from ....api.schedule import Schedule
 from ....disk.losses import classify_path
 from ..grammar import Repertoire, list_next_steps

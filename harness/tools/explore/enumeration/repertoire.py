@@ -9,11 +9,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from ....api.disk_settings import DISK_LAYER
+from ....api.config.disk_settings import DISK_LAYER
 from ....api.errors import UserError
 from ....api.fault_kind import get_fault_kind
+from ....api.injection.request_delay import LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
 from ....api.logs import choose_log_in_turn
-from ....api.request_delay import LATE_REQUEST, REQUEST_DELAY, RESPONSE_LOSS
 from ....api.schedule import Fault, Schedule
 from ....api.settings import ANY
 from ....api.spec import Spec

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ....api.disk_faults import DISK_LAYER_KINDS
 from ....api.durations import draw_log_uniform, get_failover_ms
+from ....api.injection.disk_faults import DISK_LAYER_KINDS
 from ....api.schedule import Condition, Fault, Schedule
 from ....faults import bursts
 from ....run.planning.episodes import QUIET_MS

@@ -19,9 +19,9 @@ from .....harness.api.capabilities import (
     Log,
     TopicPartition,
 )
-from .....harness.api.log_settings import VISIBILITY_DELAY
+from .....harness.api.config.log_settings import VISIBILITY_DELAY
 from .....harness.api.node import Address
-from .....harness.api.quantities import DAY_MS
+from .....harness.api.text.quantities import DAY_MS
 from ..outcomes import ClientBroken
 from . import groups, logs
 from .partition import Partition, Scratch

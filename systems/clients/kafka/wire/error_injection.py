@@ -17,8 +17,8 @@ from typing import Any
 from kio.index import load_response_schema
 from kio.schema.errors import ErrorCode
 
-from .....harness.api.error_response import ANY, ErrorOrder, Interceptor
 from .....harness.api.errors import UserError, make_unknown_name_error
+from .....harness.api.injection.error_response import ANY, ErrorOrder, Interceptor
 from .frames import (
     MAX_FRAME_BYTES,
     WireError,

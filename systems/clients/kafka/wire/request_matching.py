@@ -6,7 +6,7 @@ import struct
 from collections.abc import Mapping
 from functools import partial
 
-from .....harness.api.request_delay import RequestMatcher
+from .....harness.api.injection.request_delay import RequestMatcher
 
 API_KEYS: Mapping[str, int] = {
     "Produce": 0,

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from chaos_harness.harness.api.grace_periods import GracePeriods
+from chaos_harness.harness.api.config.grace_periods import GracePeriods
 from chaos_harness.harness.api.permitted_anomalies import Strain
 from chaos_harness.harness.api.results import Blame
 from chaos_harness.harness.api.spec import Spec

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.harness.api.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Anomaly, Blame
 

@@ -9,8 +9,8 @@ from chaos_harness import UserError
 from chaos_harness.harness.adapters.single_file.misspellings import list_misspellings
 from chaos_harness.harness.adapters.single_file.node_info import Members
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.blame import collect_permitted_anomalies
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import collect_permitted_anomalies
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.fitting_defaults import compatible_defaults

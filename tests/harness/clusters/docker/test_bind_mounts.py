@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from chaos_harness.harness.api.containers import Container, Image
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.features.containers import Container, Image
 from chaos_harness.harness.clusters.docker.base import BASE_NAME
 from chaos_harness.harness.clusters.docker.bind_mounts import BindMountCopies
 from chaos_harness.harness.clusters.docker.leftovers import remove_docker_resources_of_run

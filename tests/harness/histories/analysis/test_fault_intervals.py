@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.harness.api.formatting import format_percentage, format_value, join_names_as_english_list
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import NEMESIS, Op
 from chaos_harness.harness.api.results import TimelineEntry
 from chaos_harness.harness.api.schedule import KINDS
+from chaos_harness.harness.api.text.formatting import (
+    format_percentage,
+    format_value,
+    join_names_as_english_list,
+)
 from chaos_harness.harness.histories.analysis.fault_intervals import (
     Outage,
     describe_fault_effect,

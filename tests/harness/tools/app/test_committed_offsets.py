@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from chaos_harness.harness.api.client_activity import ClientActivity
+from chaos_harness.harness.api.clients.client_activity import ClientActivity
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.tools.app.committed_offsets import compute_min_committed_offsets
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.catalogue_files import read_catalogue_file
+from chaos_harness.harness.api.bugs.catalogue_files import read_catalogue_file
 from chaos_harness.harness.tools.audit.advice_table import AdviceTable, Verbatim
 
 ROOT = Path(__file__).parents[4]

@@ -3,8 +3,8 @@
 import pytest
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.diagnosis.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.run.checking.verdict import RunResult

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from chaos_harness.harness.api import masking
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.text import masking
 from chaos_harness.harness.tools.compose.front_end import ComposeFrontEnd
 from chaos_harness.harness.tools.compose.project import secrets, variables
 from chaos_harness.harness.tools.compose.project.invocation import Invocation

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from chaos_harness.harness.api.disk_faults import matches_path
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.injection.disk_faults import matches_path
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.signatures import list_signatures
 from chaos_harness.harness.run.stored.crash_state import read_crash_state

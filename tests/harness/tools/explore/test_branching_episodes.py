@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.abstract_state import OutdatedReplica
+from chaos_harness.harness.api.features.abstract_state import OutdatedReplica
 from chaos_harness.harness.api.results import Anomaly, Blame, KnownFlaw, Result, Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec

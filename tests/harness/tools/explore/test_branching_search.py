@@ -12,8 +12,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.abstract_state import Feature
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.features.abstract_state import Feature
 from chaos_harness.harness.api.probes import without_probes
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec

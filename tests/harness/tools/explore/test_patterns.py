@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api import registry
-from chaos_harness.harness.api.catalogue import make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import make_scripted_spec
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec

@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos_harness.harness.api.catalogue import Entry, make_scripted_spec
-from chaos_harness.harness.api.catalogue_files import read_catalogue_file
+from chaos_harness.harness.api.bugs.catalogue import Entry, make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue_files import read_catalogue_file
 from chaos_harness.systems.broker import catalogue
 from chaos_harness.systems.broker.catalogue import CATALOGUE
 from tests.warm_start import forked_chaos

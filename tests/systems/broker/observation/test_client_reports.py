@@ -4,7 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.harness.api.client_activity import HARNESS, KINDS, ClientActivity, Committed, Read, Wrote
+from chaos_harness.harness.api.clients.client_activity import (
+    HARNESS,
+    KINDS,
+    ClientActivity,
+    Committed,
+    Read,
+    Wrote,
+)
 from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.spec import Spec

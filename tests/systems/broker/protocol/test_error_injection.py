@@ -6,8 +6,8 @@ import pytest
 from kio.index import KioIndexError, load_request_schema, load_response_schema
 from kio.schema.errors import ErrorCode
 
-from chaos_harness.harness.api.error_response import ErrorOrder
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.injection.error_response import ErrorOrder
 from chaos_harness.systems.clients.kafka.wire import error_injection
 from chaos_harness.systems.clients.kafka.wire import frames as wire
 from chaos_harness.systems.clients.kafka.wire.error_injection import ERRORS, KafkaErrorInjector

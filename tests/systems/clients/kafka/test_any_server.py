@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from chaos_harness import UserError
 from chaos_harness.harness.api.capabilities import TopicPartition
+from chaos_harness.harness.api.clients.pinning import restrict_cluster
 from chaos_harness.harness.api.events import get_event_kind
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.api.pinning import restrict_cluster
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.system import RoleUnknownError
 from chaos_harness.harness.api.topology import NodeInfo, Topology

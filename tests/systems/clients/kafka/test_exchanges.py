@@ -10,7 +10,7 @@ from aiokafka.coordinator.protocol import ConsumerProtocolMemberAssignment
 from aiokafka.protocol.fetch import FetchRequest, FetchResponse_v4
 from aiokafka.protocol.group import SyncGroupResponse_v1
 
-from chaos_harness.harness.api.exchanges import TRACER
+from chaos_harness.harness.api.clients.exchanges import TRACER
 from chaos_harness.systems.clients.kafka import exchanges
 from chaos_harness.systems.clients.kafka.exchanges import Message
 from chaos_harness.systems.clients.kafka.fetch_limits import vary_fetch_limits

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from chaos_harness.harness.api.client_reports import ImpossibleReply
+from chaos_harness.harness.api.clients.client_reports import ImpossibleReply
 from chaos_harness.harness.clusters.client_tasks import ClientLoop, TaskHost
 from chaos_harness.systems.clients.postgres.any_server import PostgresProtocol
 from chaos_harness.systems.clients.sql.configured import SqlError

@@ -12,9 +12,9 @@ from chaos_harness.checkers.transactions.checker import get_consistency_model
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Indeterminate
 from chaos_harness.harness.api.checker import CheckContext
+from chaos_harness.harness.api.config.stated_guarantee import Terms
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.settings import parse_settings_and_fill_defaults
-from chaos_harness.harness.api.stated_guarantee import Terms
 from chaos_harness.harness.api.topology import NodeInfo, Topology
 from chaos_harness.harness.api.wire_protocol import PROBE_TIMEOUT
 from chaos_harness.harness.api.workload import Invocation

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from chaos_harness.harness.api.catalogue import Entry, make_scripted_spec
+from chaos_harness.harness.api.bugs.catalogue import Entry, make_scripted_spec
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.quorum.catalogue import CATALOGUE

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from .....api.masking import MASK, is_secret_name
+from .....api.text.masking import MASK, is_secret_name
 from ...files.secrets import may_contain_secret
 from ...model import Setting, Status
 from .document import Entry

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from .....api.masking import MASK
+from .....api.text.masking import MASK
 from ...files.diffs import find_hidden_lines, format_diff
 from ...files.source import Edit, Source
 from ...model import Change, Patch

@@ -7,7 +7,7 @@ from itertools import islice
 
 import msgspec
 
-from .....api.quantities import parse_size
+from .....api.text.quantities import parse_size
 from ...files.deletion import find_deletion_risks
 from ...files.ignored import parse_ignored
 from ...model import Change, ConfigFile, Origin, Risk, RiskName, Unresolved

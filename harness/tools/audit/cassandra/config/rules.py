@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal, get_args
 
-from .....api.quantities import DURATION_FORM, parse_duration, parse_size
+from .....api.text.quantities import DURATION_FORM, parse_duration, parse_size
 from .model import Level, Product
 
 Role = Literal["server", "keyspace", "table", "client", "cluster"]

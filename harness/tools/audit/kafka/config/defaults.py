@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from .....api.product_settings import load_equivalents
+from .....api.text.product_settings import load_equivalents
 from .document import Component
 from .model import Client, Role
 from .releases import NEWEST, TIMEOUTS

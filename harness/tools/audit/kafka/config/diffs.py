@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from .....api.masking import MASK
+from .....api.text.masking import MASK
 from ...files.diffs import find_hidden_lines, format_diff
 from ...files.source import Source
 from ...model import Patch

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from .....api.masking import MASK, is_secret_name, mask_secrets_in_text
+from .....api.text.masking import MASK, is_secret_name, mask_secrets_in_text
 from ...files.secrets import SECRET_HINT
 from .document import Entry
 from .names import accepting_roles

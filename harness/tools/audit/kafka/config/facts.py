@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, cast, get_args
 
 from .....api.errors import UserError, make_unknown_name_error
-from .....api.quantities import DURATION_FORM, RATE_FORM, YEAR_MS, parse_duration, parse_rate
+from .....api.text.quantities import DURATION_FORM, RATE_FORM, YEAR_MS, parse_duration, parse_rate
 from .model import PurposeName
 
 PURPOSE = "purpose."

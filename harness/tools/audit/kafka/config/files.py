@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from .....api.errors import UserError, make_unknown_name_error
-from .....api.versions import parse_series
+from .....api.text.versions import parse_series
 from ...files.ignored import Ignored, parse_ignored
 from ...files.placeholders import expand_placeholders
 from ...files.source import Source, read_config_file_text

@@ -7,7 +7,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterator
 
-from .....api.masking import MASK
+from .....api.text.masking import MASK
 from ...model import Setting, Status
 from .defaults import (
     CLIENT_ALIASES,

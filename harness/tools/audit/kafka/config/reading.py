@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from .....api.errors import UserError
-from .....api.masking import mask_secrets_in_text
+from .....api.text.masking import mask_secrets_in_text
 from ...model import ConfigFile
 from .advice import ADVICE
 from .client_rules import apply_implied_defaults

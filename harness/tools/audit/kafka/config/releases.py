@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .....api import registry
-from .....api.releases import Releases
+from .....api.bugs.releases import Releases
 
 RELEASES: Releases = registry.load("systems", "broker").releases
 NEWEST = RELEASES.newest[:2]

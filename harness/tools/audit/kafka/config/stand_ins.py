@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from .....api.versions import Version, find_versions, parse_series, parse_version
+from .....api.text.versions import Version, find_versions, parse_series, parse_version
 from ...model import Origin
 from .defaults import CLIENT_LABELS, ELR
 from .files import Files

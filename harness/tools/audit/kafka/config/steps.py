@@ -11,7 +11,7 @@ from types import MappingProxyType
 from typing import Literal, NamedTuple, get_args
 
 from .....api.advice import Advice, Step
-from .....api.formatting import join_names_as_english_list
+from .....api.text.formatting import join_names_as_english_list
 from ...advice_table import Verbatim, add_warnings
 from ...quantities import format_duration
 from .advice import ADVICE

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaos_harness.harness.api.advice import Advice, Step
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.api.quantities import DAY_MS, HOUR_MS, parse_duration, parse_size
+from chaos_harness.harness.api.text.quantities import DAY_MS, HOUR_MS, parse_duration, parse_size
 from chaos_harness.harness.tools.audit import run
 from chaos_harness.harness.tools.audit.experiments.failures import Scenario, ScenarioGroup
 from chaos_harness.harness.tools.audit.experiments.limits import Condition, Limit, LimitTest

@@ -12,7 +12,7 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from chaos_harness.harness.api.versions import parse_version
+from chaos_harness.harness.api.text.versions import parse_version
 from chaos_harness.harness.nodes.jars import build_java_command
 from chaos_harness.systems.apache_kafka.settings import JARS
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from ......api.errors import UserError
-from ......api.versions import parse_series
+from ......api.text.versions import parse_series
 from ....files.source import Edit
 from ....model import Origin, ReadOptions, Risk, RiskName
 from ..advice import ADVICE

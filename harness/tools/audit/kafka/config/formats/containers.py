@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from ......api.versions import parse_series
+from ......api.text.versions import parse_series
 from ....files.placeholders import expand_placeholders
 from ....files.source import Source
 from ....files.yaml_tree import Tree

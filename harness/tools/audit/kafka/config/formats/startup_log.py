@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 
 from ......api.errors import UserError
-from ......api.versions import parse_series
+from ......api.text.versions import parse_series
 from ....files.source import Edit
 from ....model import Origin
 from ..defaults import ELR, METADATA_DIR, REPLICATION, RULES, find_setting_definition

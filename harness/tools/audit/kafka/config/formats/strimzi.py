@@ -6,7 +6,7 @@ import re
 from functools import partial
 
 from ......api.errors import UserError
-from ......api.versions import parse_series
+from ......api.text.versions import parse_series
 from ....files.deletion import make_deletion_risk
 from ....files.placeholders import expand_placeholders
 from ....files.source import Edit, Source

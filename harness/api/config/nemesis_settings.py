@@ -1,0 +1,55 @@
+"""The settings that change what the bundled nemeses draw. They do not affect a schedule file."""
+
+from __future__ import annotations
+
+from ..settings import Scope
+
+harness = Scope("harness")
+
+IN_FLIGHT = harness(
+    "fault.in.flight",
+    True,
+    "Drop a node's traffic just before some of its crashes, so that it goes down with writes that it has "
+    "not replicated or responses that it has not delivered",
+)
+AT_DATA = harness(
+    "fault.at.data",
+    True,
+    "Aim the first fault at a node that holds the workload's data, and cut a single node off from its "
+    "clients",
+)
+FLAPPING = harness(
+    "fault.flapping",
+    True,
+    "In a cluster without leaders, the nemesis `partition` begins with a split that comes and goes, "
+    "with clients on both sides",
+)
+SETTINGS = (IN_FLIGHT, AT_DATA, FLAPPING)
+
+FAILOVER = harness(
+    "fault.failover",
+    True,
+    "If the nemesis `partition` has drawn no isolation of a leader that outlasts a failover, begin with one",
+)
+"""Only an adapter with a protocol has this setting. Its failover can be so slow that a run has few faults."""
+
+FAILOVER_TIMEOUT = harness(
+    "failover.timeout.ms",
+    60_000,
+    "Maximum time for which a fault at a leader is held until another node takes over. With 0, faults end "
+    "as drawn, and no failover is expected",
+    minimum=0,
+)
+FAILOVER_REQUIRED = harness(
+    "failover.required",
+    False,
+    "Whether the verdict is `unknown` if a fault was held at a leader, and no node took over",
+)
+FAILOVER_TRIAL = harness(
+    "failover.trial",
+    "wait",
+    "How the first fault at a leader tests the failover. wait: it lasts until another node serves writes; "
+    "promote: the isolated leader is killed, and a standby is promoted; off: it is like any other fault",
+    choices=("wait", "promote", "off"),
+)
+"""Only adapter files have these three settings, because chaos does not know their servers' timeouts."""

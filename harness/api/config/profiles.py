@@ -1,0 +1,31 @@
+"""Profiles: named presets of a system's settings, each with its own guarantee (`--profile NAME`)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from .. import registry
+from ..errors import UserError
+from ..settings import Value
+
+
+def merge_profile_with_user_settings(
+    profile: str, given: Mapping[str, Any], name: str, system: Any, workload: Any = None
+) -> dict[str, Any]:
+    """Merge the profile's system settings, the profile's workload settings and the user's settings
+    (`given`), in increasing order of precedence.
+
+    An empty `profile` means no profile. Raises `UserError` if system `name` does not have the profile.
+    """
+    if not profile:
+        return dict(given)
+    known: Mapping[str, Mapping[str, Value]] = system.profiles
+    if not known:
+        raise UserError(f"--profile {profile}: system '{name}' has no profiles; use --set instead")
+    if profile not in known:
+        raise registry.unknown_name_error_for_system(
+            system, f"profile of system '{name}'", profile, lambda s: s.profiles
+        )
+    clients = {} if workload is None else workload.profiles.get(profile, {})
+    return {**known[profile], **clients, **given}

@@ -1,0 +1,35 @@
+"""The setting `defaults`, with which a system that stands for a product takes that product's defaults.
+
+Such a system declares the setting, and returns its table of real values from `get_dependent_defaults`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ..settings import Scope
+
+REAL = "real"
+DEFAULTS = Scope("harness")(
+    "defaults",
+    "short",
+    "short: chaos's own defaults, whose short timeouts find bugs sooner. real: those of Apache Kafka or "
+    "Cassandra, for every setting that affects an outage or a latency.",
+    choices=("short", REAL),
+)
+EXTENDED = Scope("harness")(
+    "defaults.extended",
+    True,
+    "Whether `defaults=real` also selects the product's newest release, and a steady workload, which neither "
+    "crashes nor stalls its own clients",
+)
+OPTION = f"--set {DEFAULTS.name}={REAL}"
+
+
+def has_real_defaults(given: Mapping[str, Any]) -> bool:
+    return DEFAULTS.parse(given.get(DEFAULTS.name, DEFAULTS.default)) == REAL
+
+
+def has_extended_defaults(given: Mapping[str, Any]) -> bool:
+    return has_real_defaults(given) and bool(EXTENDED.parse(given.get(EXTENDED.name, EXTENDED.default)))

@@ -1,0 +1,1 @@
+"""The interpretation of the anomalies that checkers found: their blame, symptoms, units and times."""

@@ -1,0 +1,303 @@
+"""Attribution of anomalies to the server, client, configuration or workload.
+
+Systems and workloads declare which anomalies their settings permit (`Cost`). A documented consequence of a
+valid setting is attributed to the configuration, a consequence of the application's design to the workload,
+and a known limitation of a client library to the client. Everything else is attributed to the server. A
+permissive setting can hide a real server bug; the ablation step detects that by rerunning the same seed with
+the safe value.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache, lru_cache
+from itertools import zip_longest
+from typing import Any, NamedTuple
+
+import msgspec
+
+from .. import registry
+from ..anomalies import Cause, get_anomaly_definition
+from ..checker import CheckContext
+from ..config.guarantee import ALLOWED, BLAMED, read_names
+from ..events import Restored, describe_events
+from ..expiry import ADVANCE_TIME
+from ..fault_kind import fault_kinds, get_fault_kind
+from ..history.history import History
+from ..history.ops import FINAL_AT, Op
+from ..injection.data_files import CORRUPTION_KINDS
+from ..permitted_anomalies import Cost, Strain
+from ..results import Anomaly, Blame, UnsafeSetting
+from ..wire_protocol import FORCED, PROTOCOL_SETTING
+from .symptoms import list_possible_causes
+from .wall_time import WallTime, find_absences
+
+BLAME_BY_CAUSE: Mapping[str | None, Blame] = {
+    Cause.RETENTION: Blame.CONFIGURATION,
+    Cause.AT_LEAST_ONCE: Blame.WORKLOAD,
+    Cause.SPREAD: Blame.WORKLOAD,
+}
+"""Causes that determine the blame even if no setting is known to permit them."""
+
+
+class _Limit(NamedTuple):
+    """A time limit of the system that has passed."""
+
+    cost: Cost
+    is_tested: bool
+    """True if a fault kept the limit's party away for longer while time advanced."""
+    may_explain_names: bool
+    """False if it explains only the anomalies for which a checker has established one of its causes."""
+
+
+class _Permits(NamedTuple):
+    """The anomalies that the settings permit, given the faults up to some time."""
+
+    declared: tuple[Cost, ...]
+    limits: tuple[_Limit, ...]
+
+    def list_costs(self, anomaly: Anomaly | None = None) -> tuple[Cost, ...]:
+        """Return the costs in order of precedence: tested limits, declared costs, other limits."""
+        # A record that was appended twice has the same name as one that a group has processed twice.
+        is_understood = anomaly is not None and anomaly.cause in get_anomaly_definition(anomaly.name).causes
+        first: list[Cost] = []
+        last: list[Cost] = []
+        for limit in self.limits:
+            cost = limit.cost if limit.may_explain_names and not is_understood else _drop_names(limit.cost)
+            if cost.permits:
+                (first if limit.is_tested else last).append(cost)
+        return (*first, *self.declared, *last)
+
+
+def _drop_names(cost: Cost) -> Cost:
+    return msgspec.structs.replace(cost, permits=tuple(p for p in cost.permits if isinstance(p, Cause)))
+
+
+def assign_blame_to_anomalies(
+    anomalies: Iterable[Anomaly],
+    history: History,
+    context: CheckContext,
+    proven_at: Sequence[int | None] = (),
+) -> tuple[Anomaly, ...]:
+    """Return the anomalies, each attributed to the server, client, configuration or workload. If a setting
+    permits an anomaly, record that setting too.
+
+    `proven_at` has the time by which the history had proven each anomaly, if that is known. A fault that
+    began later does not explain it.
+    """
+    allowed = read_names(context.config, ALLOWED)
+    found = tuple(msgspec.structs.replace(a, allowed=True) if a.name in allowed else a for a in anomalies)
+    if not found:
+        return found
+    faults = history.injected_faults
+    starts = [place for place, op in enumerate(faults) if op.type == "invoke" and op.f in fault_kinds()]
+
+    @cache
+    def collect(count: int) -> _Permits:
+        # The start of the next fault has no effect yet, and marks the end of the period.
+        past = History(faults[: starts[count] + 1]) if count < len(starts) else history
+        permits = _collect_permits(past, context)
+        if context.foreign or _may_have_lost_data(past):
+            return permits
+        return permits._replace(declared=tuple(c for c in permits.declared if not c.needs_data_loss))
+
+    def count_earlier_faults(time: int | None) -> int:
+        return len(starts) if time is None else bisect_right(starts, time, key=lambda at: faults[at].time)
+
+    choices = [
+        _list_explanations(anomaly, collect(count_earlier_faults(time)).list_costs(anomaly))
+        for anomaly, time in zip_longest(found, proven_at)
+    ]
+    if any(cost.is_lag for costs in choices for cost in costs):
+        settled = {op.index for op in history.ops if FINAL_AT in op.extra}
+        choices = [
+            [cost for cost in costs if not cost.is_lag or settled.isdisjoint(anomaly.ops)]
+            for anomaly, costs in zip(found, choices, strict=True)
+        ]
+    # A setting that is the only explanation of an anomaly has done harm in this run, so it is the likeliest
+    # cause of those that several permit.
+    needed = {c[0].setting for a, c in zip(found, choices, strict=True) if len(c) == 1 and not a.allowed}
+    blamed = read_names(context.config, BLAMED)
+    forced = read_names(context.config, FORCED) if faults else ()
+    found = tuple(
+        msgspec.structs.replace(anomaly, allowed=True) if any(c.setting in forced for c in costs) else anomaly
+        for anomaly, costs in zip(found, choices, strict=True)
+    )
+    return tuple(
+        msgspec.structs.replace(anomaly, blame=Blame.CLIENT)
+        if anomaly.name in blamed
+        else _blame(anomaly, min(costs, key=lambda cost: cost.setting not in needed, default=None))
+        for anomaly, costs in zip(found, choices, strict=True)
+    )
+
+
+def _may_have_lost_data(history: History) -> bool:
+    """Return False if all faults left each node's files as they were."""
+    kinds = {op.f for op in history.injected_faults if op.type != "invoke"}.intersection(fault_kinds())
+    harmless = {"stop", ADVANCE_TIME}
+    return any(get_fault_kind(kind).aimed_at not in ("links", "processes") for kind in kinds - harmless)
+
+
+def _list_explanations(anomaly: Anomaly, costs: tuple[Cost, ...]) -> list[Cost]:
+    """Return the costs that permit the anomaly's proven cause, or else any cause that its type can have."""
+    accounting = [cost for cost in costs if anomaly.cause in cost.permits]
+    if accounting or anomaly.cause in BLAME_BY_CAUSE:
+        return accounting
+    signs = list_possible_causes(anomaly) | {anomaly.name}
+    return [cost for cost in costs if signs.intersection(cost.permits)]
+
+
+def _blame(anomaly: Anomaly, cost: Cost | None) -> Anomaly:
+    if cost is not None:
+        choice = UnsafeSetting(cost.setting, cost.value, cost.safe, cost.note or msgspec.UNSET)
+        return msgspec.structs.replace(anomaly, blame=cost.blame, permitted_by=choice)
+    if anomaly.cause in BLAME_BY_CAUSE:
+        return msgspec.structs.replace(anomaly, blame=BLAME_BY_CAUSE[anomaly.cause])
+    return anomaly
+
+
+def collect_permitted_anomalies(history: History, context: CheckContext) -> tuple[Cost, ...]:
+    """Return the anomalies that the run's settings permit, in order of precedence."""
+    return _collect_permits(history, context).list_costs()
+
+
+def _collect_permits(history: History, context: CheckContext) -> _Permits:
+    systems = _load_or_infer_plugin("systems", context.system, context.config)
+    workloads = _load_or_infer_plugin("workloads", context.workload, context.config)
+    strain = Strain(
+        without_power=count_max_nodes_powered_off(history),
+        without_disk=_count_max_wiped_disks(history, context),
+        clocks_moved=any(fault.f == "clock" and fault.type == "ok" for fault in history.injected_faults),
+        lasted_ms=WallTime(history).measure_ms(0, history.end_ns),
+        requires=frozenset[str]().union(*(w.requires for w in workloads)),
+        offers=frozenset[str]().union(*(s.offers(fill_default_settings(s, context.config)) for s in systems)),
+    )
+    config = dict(context.config)
+    for workload in workloads:
+        config |= workload.get_overridden_settings(fill_default_settings(workload, context.config))
+    declared = (
+        cost
+        for a in (*workloads, *systems)
+        for cost in a.get_permitted_anomalies(fill_default_settings(a, context.config), strain)
+    )
+    used = None
+    if context.workload in registry.list_names("workloads"):
+        used = workloads[0].get_required_capabilities(fill_default_settings(workloads[0], context.config))
+    limits = (limit for system in systems for limit in _list_passed_limits(system, config, history, used))
+    return _Permits(tuple(declared), tuple(limits))
+
+
+def _list_passed_limits(
+    system: Any, given: Mapping[str, Any], history: History, used: frozenset[str] | None
+) -> Iterator[_Limit]:
+    """Yield the system's time limits that a party may have exceeded, the shortest first. A replica must have
+    been down or cut off for that long, whereas a client can fall behind by itself. `used` has the
+    capabilities that the workload uses, if they are known.
+    """
+    config = fill_default_settings(system, given)
+    wall = WallTime(history)
+    lasted_ms = wall.measure_ms(0, history.end_ns)
+    absences = find_absences(history)
+    timed = (expiry for expiry in system.list_expiries(config) if expiry.after_ms is not None)
+    for expiry in sorted(timed, key=lambda expiry: expiry.after_ms):
+        is_replica = expiry.party == "replica"
+        too_long = [each for each in absences if each.party == expiry.party and each.ms > expiry.after_ms]
+        if not (too_long if is_replica else lasted_ms > expiry.after_ms):
+            continue
+        is_tested = any(each.is_extended for each in too_long)
+        # A limit of seconds passes in every run, so it must not excuse an anomaly merely by its name.
+        has_advanced = is_tested if is_replica else wall.advanced_ms > 0
+        yield _Limit(
+            Cost(expiry.setting, config[expiry.setting], expiry.suggest_value(lasted_ms), expiry.permits),
+            is_tested=is_tested,
+            may_explain_names=has_advanced and (used is None or expiry.needs <= used),
+        )
+
+
+def _load_or_infer_plugin(group: registry.Group, name: str, config: Mapping[str, Any]) -> tuple[Any, ...]:
+    if name in registry.list_names(group):
+        return (registry.load(group, name),)
+    if registry.is_adapter_file_path(name):
+        # A single-file adapter defines its own settings, even if their names match those of a registered
+        # system. Only the client settings of its protocol can permit an anomaly.
+        protocol = config.get(PROTOCOL_SETTING, "")
+        return (registry.load("protocols", protocol),) if protocol in registry.list_names("protocols") else ()
+    return _guess_plugins_from_settings(group, registry.list_names(group), frozenset(config))
+
+
+@lru_cache
+def _guess_plugins_from_settings(
+    group: registry.Group, names: tuple[str, ...], keys: frozenset[str]
+) -> tuple[Any, ...]:
+    """Guess which plug-ins a run used: return those that declare the largest number of the setting names
+    in `keys`. The result is empty if no plug-in declares any of them.
+
+    This is used for histories that do not name their system or workload.
+    """
+    known: dict[int, list[Any]] = {}
+    for _, plug_in in registry.load_available(group) if keys else ():
+        known.setdefault(sum(s.name in keys for s in plug_in.settings), []).append(plug_in)
+    return tuple(known[max(known)]) if any(known) else ()
+
+
+def fill_default_settings(plug_in: Any, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return `config` with the plug-in's defaults added for missing settings."""
+    return {setting.name: setting.default for setting in plug_in.settings} | dict(config)
+
+
+def count_max_nodes_powered_off(history: History) -> int:
+    off: set[str] = set()
+    most = 0
+    for fault in history.injected_faults:
+        if fault.type != "invoke" and fault.f in ("power", "restart"):
+            off = (
+                off | _get_fault_targets(fault.value)
+                if fault.f == "power"
+                else off - _get_fault_targets(fault.value)
+            )
+            most = max(most, len(off))
+        elif fault.f == "heal-disk-error" and fault.value.get("felt"):
+            most = max(most, 1)  # Like a power loss, an I/O error can drop what was not fsynced.
+    return most
+
+
+def _count_max_wiped_disks(history: History, context: CheckContext) -> int:
+    wiped = [
+        (fault.time, _get_fault_targets(fault.value))
+        for fault in history.injected_faults
+        if _is_disk_wipe(fault)
+    ]
+    if not wiped:
+        return 0
+    described = describe_events(context.system, context.events)
+    restored = [(each.time, each.node) for each in described if isinstance(each.meaning, Restored)]
+    return max(
+        len(
+            {
+                node
+                for then, nodes in wiped
+                if then <= now
+                for node in nodes
+                if not _was_node_data_restored_between(restored, node, then, now)
+            }
+        )
+        for now, _ in wiped
+    )
+
+
+def _is_disk_wipe(fault: Op) -> bool:
+    """Return True for a fault that erased or damaged a disk. Either way, its data cannot be relied on."""
+    return fault.type == "ok" and (
+        fault.f == "wipe" or (fault.f in CORRUPTION_KINDS and bool(fault.value.get("files")))
+    )
+
+
+def _was_node_data_restored_between(
+    restored: Iterable[tuple[int, str]], node: str, then: int, now: int
+) -> bool:
+    return any(who == node and then < time <= now for time, who in restored)
+
+
+def _get_fault_targets(value: Mapping[str, Any]) -> frozenset[str]:
+    return frozenset(map(str, value.get("targets") or ()))
