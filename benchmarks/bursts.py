@@ -25,7 +25,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.bugs.catalogue import make_run_spec_with_random_faults
 from chaos_harness.harness.api.results import Blame
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.engine import delete_run_directory
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
 from chaos_harness.harness.campaign.runs import summarize_run
@@ -114,7 +114,7 @@ def build_spec(system: str, workload: str, seed: int, settings: dict[str, Any], 
         "seed": seed,
         "settings": settings,
     }
-    return build_test_from_user_options(options, Test()).test.to_run_spec()
+    return build_test_from_user_options(options, TestDefinition()).test.to_run_spec()
 
 
 def list_workloads() -> Iterator[str]:

@@ -21,7 +21,7 @@ from bursts import BUNDLED, BY_DESIGN, Journal, list_workloads
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.bugs.catalogue import make_run_spec_with_random_faults
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
 from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 
@@ -47,7 +47,7 @@ def run_correct(journal: Journal, names: Sequence[str], seeds: Sequence[int]) ->
             system, workload = case.split(":")
             nemesis = NEMESES[system][(position + seed) % len(NEMESES[system])]
             options = {"system": system, "workload": workload, "nemesis": nemesis, "seed": seed}
-            spec = build_test_from_user_options(options, Test()).test.to_run_spec()
+            spec = build_test_from_user_options(options, TestDefinition()).test.to_run_spec()
             yield str(journal.run(f"{case}:{nemesis}", spec, keeps_run=False).verdict)
 
 

@@ -15,7 +15,7 @@ from ..harness.api.history.history import History
 from ..harness.api.history.ops import Op
 from ..harness.api.results import Anomaly
 from ..harness.api.text.formatting import format_percentage
-from ..harness.histories.analysis.fault_intervals import Outage
+from ..harness.histories.analysis.fault_intervals import FaultInterval
 from ..harness.histories.analysis.timeline import (
     RankedEntry,
     build_short_timeline,
@@ -75,7 +75,7 @@ def group_findings_into_anomalies(
     context: CheckContext,
     *,
     explain: Callable[[AnomalyInstance, list[Op]], Explanation],
-    faults: Sequence[Outage],
+    faults: Sequence[FaultInterval],
     out_of: Callable[[AnomalyInstance], tuple[int, str] | None] = lambda _: None,
     allowed: frozenset[str] = frozenset(),
     find_proof_time: Callable[[AnomalyInstance, list[Op]], int | None] = lambda _finding, _ops: None,

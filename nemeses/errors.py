@@ -39,7 +39,7 @@ class ErrorCodes(Nemesis):
         return schedule_episodes(time_limit_ms, rng, draw_burst, quiet_ms=Range(500, 2_000))
 
 
-class Outage(Nemesis):
+class WriteOutage(Nemesis):
     description = (
         "Kafka brokers reject all writes for longer than `delivery.timeout.ms`, so that sends really fail"
     )

@@ -23,7 +23,7 @@ from ...harness.api.node import NodeEvent
 from ...harness.api.results import LAST_PROGRESS, Anomaly, Blame, TimelineEntry
 from ...harness.api.text.formatting import format_seconds, join_names_as_english_list
 from ...harness.api.text.masking import mask_secrets_in_text
-from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ...harness.tools.app.comparison import (
     CRASH_LOOP,
     LOST,
@@ -189,7 +189,7 @@ def _read_attempted_inputs(history: History) -> set[str]:
 def _describe_stalled_partition(
     inputs: Sequence[Input],
     known: Observations,
-    faults: Sequence[Outage],
+    faults: Sequence[FaultInterval],
     context: CheckContext,
     bound_ns: int,
 ) -> Anomaly:

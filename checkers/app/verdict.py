@@ -23,7 +23,7 @@ from ...harness.api.results import (
     add_advice,
     add_violations,
 )
-from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ...harness.histories.analysis.timeline import RankedEntry, fault_entries
 from ...harness.tools.app.comparison import (
     DOUBLED,
@@ -289,7 +289,7 @@ def _build_anomalies_from_findings(
     diagnoser: Diagnoser,
     history: History,
     context: CheckContext,
-    faults: list[Outage],
+    faults: list[FaultInterval],
 ) -> tuple[Anomaly, ...]:
     """Build one `Anomaly` for each type of finding, such as lost or duplicate outputs, with a typical input
     as its example. Findings that the guarantee allows are kept apart from the others.

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from ...harness.api.config.grace_periods import SLACK_MS
 from ...harness.api.diagnosis.wall_time import NS_PER_MS
 from ...harness.api.history.history import History
-from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from .turns import Turn
 
 
@@ -28,7 +28,7 @@ def count_restarts(turns: Sequence[Turn], history: History) -> dict[str, int]:
     return restarts
 
 
-def _list_turns_after_restart(turns: Sequence[Turn], fault: Outage) -> list[Turn]:
+def _list_turns_after_restart(turns: Sequence[Turn], fault: FaultInterval) -> list[Turn]:
     """Return the turns of the new members if the group began again after this fault, or else nothing."""
     before = [turn for turn in turns if _get_end(turn) < fault.start]
     old = {turn.member for turn in before}

@@ -7,12 +7,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...harness.api.text.formatting import format_seconds, join_names_as_english_list
-from ...harness.histories.analysis.fault_intervals import Outage, describe_fault_effect
+from ...harness.histories.analysis.fault_intervals import FaultInterval, describe_fault_effect
 from .replicas import Loss, ReplicaHistory, Truncation
 
 
 def describe_cause_of_record_loss(
-    loss: Loss, replicas: ReplicaHistory, faults: Sequence[Outage], since: int
+    loss: Loss, replicas: ReplicaHistory, faults: Sequence[FaultInterval], since: int
 ) -> str:
     """Return a short phrase that explains how a record was lost from a replicated log.
 
@@ -36,8 +36,8 @@ def describe_cause_of_record_loss(
 
 
 def _find_triggering_fault(
-    loss: Loss, replicas: ReplicaHistory, faults: Sequence[Outage], since: int
-) -> Outage | None:
+    loss: Loss, replicas: ReplicaHistory, faults: Sequence[FaultInterval], since: int
+) -> FaultInterval | None:
     """Return the last fault that made the old leader unreachable before the new leader took over, if any."""
     peers = [n for n in replicas.nodes if n != loss.holder]
     hit = [
@@ -50,7 +50,7 @@ def _find_triggering_fault(
     return max(hit, key=lambda f: f.start, default=None)
 
 
-def _describe_fault_on_leader(blow: Outage, holder: str, replicas: ReplicaHistory) -> str:
+def _describe_fault_on_leader(blow: FaultInterval, holder: str, replicas: ReplicaHistory) -> str:
     """Describe the fault that hit a partition's old leader. Also mention other stalled replicas that may
     have held the lost record.
     """
@@ -61,7 +61,7 @@ def _describe_fault_on_leader(blow: Outage, holder: str, replicas: ReplicaHistor
     )
 
 
-def _describe_new_leader_election(loss: Loss, faults: Sequence[Outage], since: int) -> str:
+def _describe_new_leader_election(loss: Loss, faults: Sequence[FaultInterval], since: int) -> str:
     """Describe the new leader's election, mentioning any power loss that may have shortened its log."""
     led = loss.takeover
     again = " again" if led.node == loss.holder else ""
@@ -87,7 +87,7 @@ def _describe_log_truncations(truncations: Sequence[Truncation]) -> str:
 
 
 def describe_unavailable_replicas(
-    loss: Loss, replicas: ReplicaHistory, faults: Sequence[Outage], at: int
+    loss: Loss, replicas: ReplicaHistory, faults: Sequence[FaultInterval], at: int
 ) -> str:
     """Describe the other replicas that were unavailable at time `at`, such as ` while b2 and b3 were paused`.
 

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from ...harness.api.events import DescribedEvent, Follows, Holds, ProcessEnded, Truncates
-from ...harness.histories.analysis.fault_intervals import Outage
+from ...harness.histories.analysis.fault_intervals import FaultInterval
 
 SETTLED_NS = 1_000_000_000
 """The time within which an undisturbed follower fetches from a new leader and truncates its log."""
@@ -73,7 +73,7 @@ class ReplicaHistory:
     """(time, node, epoch) for each time that a node became a follower."""
     ended: list[tuple[int, str]] = field(default_factory=list)
     """(time, node) for each time that a node's process exited or was stopped."""
-    faults: Sequence[Outage] = ()
+    faults: Sequence[FaultInterval] = ()
     trusted: bool = True
     """False if a bug is injected. Nothing is then inferred from the absence of an event."""
 
@@ -222,7 +222,7 @@ class ReplicaHistory:
 
 
 def build_replica_history(
-    said: Iterable[DescribedEvent], partition: str, faults: Sequence[Outage], *, trusted: bool = True
+    said: Iterable[DescribedEvent], partition: str, faults: Sequence[FaultInterval], *, trusted: bool = True
 ) -> ReplicaHistory:
     """Build the replication history of `partition` from the events of all nodes."""
     found = ReplicaHistory(partition, faults=faults, trusted=trusted)

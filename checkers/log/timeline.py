@@ -13,7 +13,7 @@ from ...harness.api.events import DescribedEvent, Follows, Holds, Ignores, Trunc
 from ...harness.api.history.ops import Operation
 from ...harness.api.results import StepKind, StepRole, TimelineEntry
 from ...harness.api.text.formatting import format_seconds, format_value
-from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ...harness.histories.analysis.timeline import (
     COLOUR,
     ESSENTIAL,
@@ -30,7 +30,7 @@ from .replicas import Loss, ReplicaHistory, build_replica_history
 class ExplanationContext:
     seen: Observations
     context: CheckContext
-    faults: list[Outage]
+    faults: list[FaultInterval]
     said: list[DescribedEvent]
     _replicas: dict[str, ReplicaHistory] = field(default_factory=dict)
     _by_index: dict[int, Operation] = field(default_factory=dict)
@@ -42,7 +42,9 @@ class ExplanationContext:
             self._replicas[partition] = found
         return found
 
-    def select_faults(self, steps: Iterable[RankedEntry], partition: str | None = None) -> list[Outage]:
+    def select_faults(
+        self, steps: Iterable[RankedEntry], partition: str | None = None
+    ) -> list[FaultInterval]:
         """Return the faults that touched a client, a node of `steps`, or a replica of the partition.
 
         Without a partition, the replicas of all partitions count, which include the coordinators.

@@ -19,7 +19,7 @@ from ...harness.api.errors import make_unknown_name_error
 from ...harness.api.history.history import History, read_history
 from ...harness.api.results import LEFT_OUT, Anomaly, Result, Verdict, add_violations
 from ...harness.api.settings import Scope
-from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ...harness.histories.analysis.timeline import find_active_faults
 from ...harness.histories.normalize.conventions import reject_unknown_operations
 from ...harness.histories.normalize.numbers_as_text import STRICT_TYPES, compares_strictly
@@ -323,7 +323,7 @@ def _quote_error(result: Result, history: History) -> Result:
     )
 
 
-def check_transactions(txns: Transactions, context: CheckContext, faults: Sequence[Outage]) -> Result:
+def check_transactions(txns: Transactions, context: CheckContext, faults: Sequence[FaultInterval]) -> Result:
     consistency = get_consistency_model(context)
     model = get_data_model(context)
     bad = get_forbidden_anomalies(get_consistency_model(context))
@@ -378,7 +378,9 @@ def check_transactions(txns: Transactions, context: CheckContext, faults: Sequen
     return add_violations(result, anomalies)
 
 
-def _find_all_anomalies(txns: Transactions, context: CheckContext, faults: Sequence[Outage]) -> _Analysis:
+def _find_all_anomalies(
+    txns: Transactions, context: CheckContext, faults: Sequence[FaultInterval]
+) -> _Analysis:
     """Infer the dependency graph and search it for every kind of anomaly."""
     consistency = get_consistency_model(context)
     model = get_data_model(context)
@@ -485,7 +487,7 @@ def _build_anomalies(
     cycles: CycleSearchResult,
     teller: AnomalyExplainer,
     bad: frozenset[str],
-    faults: Sequence[Outage],
+    faults: Sequence[FaultInterval],
 ) -> tuple[Anomaly, ...]:
     found: list[Anomaly] = []
     for name, instances in inference.directs.instances.items():
@@ -537,7 +539,7 @@ def _unavoidable_anomalies(
     settled: LevelResults,
     teller: AnomalyExplainer,
     bad: frozenset[str],
-    faults: Sequence[Outage],
+    faults: Sequence[FaultInterval],
 ) -> Iterator[Anomaly]:
     """Yield the anomalies that occur under every possible version order."""
     for name, core in settled.refuted.items():

@@ -29,7 +29,7 @@ from chaos_harness.harness.api.spec import list_user_settable_spec_fields
 from chaos_harness.harness.api.text.formatting import join_names_as_english_list
 from chaos_harness.harness.api.text.product_settings import load_equivalents
 from chaos_harness.harness.campaign import exit_codes
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.published_bugs.record import load_track_record
 from chaos_harness.harness.cli import group, series_options
 from chaos_harness.harness.faults.conditions import CONDITIONS
@@ -133,7 +133,7 @@ def _render_series_options() -> str:
 
 
 def _list_test_options() -> Iterator[tuple[str, ...]]:
-    for field in list_user_settable_spec_fields(Test):
+    for field in list_user_settable_spec_fields(TestDefinition):
         if field.asked:
             yield f"`{field.key}`", _format_names(sorted(field.names - {field.key})), field.asked.help
 

@@ -63,7 +63,8 @@ class FrontEnd(ABC):
     def to_spec(self, entry: Mapping[str, Any], start: Any, *, at: str, folder: Path) -> Resolution[Any]:
         """Apply an entry of `chaos.toml` to the default test `start`. Raises `UserError` if it is invalid.
 
-        `start` is a `harness.campaign.definition.Test`, whose keys, such as `seeds`, are also in the entry.
+        `start` is a `harness.campaign.definition.TestDefinition`. Its keys, such as `seeds`, are also in
+        the entry.
         Messages start with `at`, and relative paths are in `folder`.
         """
 

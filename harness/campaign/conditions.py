@@ -15,7 +15,7 @@ from ..api.spec import OptionInfo, Spec
 from ..run.planning.config_parsing import parse_duration_ms
 from .coverage import find_coverage
 from .decision import Requirements
-from .definition import Test
+from .definition import TestDefinition
 from .limits import Limit, Reading, check_limits
 from .runs import sketch_run
 
@@ -23,7 +23,7 @@ LIMIT_KEYS = ("max_loss", "max_outage", "max_write_outage", "max_read_outage")
 KEYS = frozenset({*LIMIT_KEYS, "fail_on_not_shown"})
 
 
-class GateTest(Test, frozen=True, kw_only=True):
+class GateTest(TestDefinition, frozen=True, kw_only=True):
     """A test with the conditions that a gate can add to its expected anomalies."""
 
     max_loss: Annotated[

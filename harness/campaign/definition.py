@@ -36,7 +36,7 @@ ISOLATION = "elle.consistency-model"
 AtLeastOne = Annotated[int, msgspec.Meta(ge=1, le=10**18)]
 
 
-class Test(Spec, frozen=True, kw_only=True):
+class TestDefinition(Spec, frozen=True, kw_only=True):
     """A specification to run with `seeds` consecutive seeds, together with its expected results."""
 
     __test__ = False

@@ -17,13 +17,13 @@ from ..api.text.product_settings import translate_settings
 from ..run.planning import fault_frequency, harness_settings
 from ..run.planning.nemesis_selection import parse_nemesis_names
 from ..run.planning.plan import resolve_plan
-from .definition import ISOLATION, Test
+from .definition import ISOLATION, TestDefinition
 
 BRIEF_MS = 100
 """A schedule whose faults are all shorter was probably written in seconds."""
 
 
-def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[str]:
+def describe_ineffective_options(test: TestDefinition, given: Container[str]) -> Iterator[str]:
     """Yield a warning for each option that the run will not use.
 
     `given` names the fields that the user set.
@@ -44,7 +44,7 @@ def describe_ineffective_options(test: Test, given: Container[str]) -> Iterator[
     if "client" in given:
         if format_setting_value(test.settings.get("client", test.client)) != test.client:
             yield "--client has no effect, because --set client overrides it: remove one of them"
-        elif test.client != Test().client and "client" not in _known_settings(test):
+        elif test.client != TestDefinition().client and "client" not in _known_settings(test):
             yield f"--client has no effect: system '{test.system}' has only one client library"
     if fault_frequency.SETTING.name in test.settings:
         yield from _warn_fault_frequency(test)
@@ -124,7 +124,7 @@ def _warn_unit(schedule: Schedule) -> Iterator[str]:
         )
 
 
-def _warn_fault_frequency(test: Test) -> Iterator[str]:
+def _warn_fault_frequency(test: TestDefinition) -> Iterator[str]:
     setting = fault_frequency.SETTING
     if test.schedule is not None:
         yield f"--set {setting.name} has no effect with --schedule, which gives the time of every fault"
@@ -142,12 +142,12 @@ def _warn_fault_frequency(test: Test) -> Iterator[str]:
                 )
 
 
-def _known_settings(test: Test) -> set[str]:
+def _known_settings(test: TestDefinition) -> set[str]:
     plugins = (registry.load("systems", test.system), registry.load("workloads", test.workload))
     return {setting.name for plugin in plugins for setting in plugin.settings}
 
 
-def _warn_unused_backends(test: Test) -> Iterator[str]:
+def _warn_unused_backends(test: TestDefinition) -> Iterator[str]:
     used = _known_settings(test) | {s.name for s in registry.load("backends", test.backend).settings}
     for key in (key for key in test.settings if key not in used):
         backends = registry.load_available("backends")

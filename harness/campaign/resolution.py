@@ -19,11 +19,11 @@ from ..api.text.product_settings import list_equivalents, translate_setting, tra
 from ..run.planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..run.planning.plan import get_pace, list_declared_settings
 from .conditions import GateTest
-from .definition import Test, parse_test_options, with_merged_fields
+from .definition import TestDefinition, parse_test_options, with_merged_fields
 from .fitting_defaults import compatible_defaults
 from .ineffective_options import describe_ineffective_options
 
-T = TypeVar("T", bound=Test)
+T = TypeVar("T", bound=TestDefinition)
 Options = Mapping[str, Any]
 
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ..api.text.formatting import shorten_path
 from ..campaign.ci.entries import Session, SuiteEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
-from ..campaign.ci.suite import AdapterSearch, Test
+from ..campaign.ci.suite import AdapterSearch, SuiteTest
 from ..campaign.engine import Engine
 from ..campaign.probe import Probe, can_probe, fit_series
 from ..run.planning.config_parsing import parse_duration_ms
@@ -26,7 +26,7 @@ from .series_options import SeriesOptions
 SHOWN_LABELS = ("signature", "also", "fault", "cause", "blame", "note", "steps", "repeat", "next")
 
 
-def fit_tests(tests: Iterable[Test], engine: Engine) -> Iterator[Test]:
+def fit_tests(tests: Iterable[SuiteTest], engine: Engine) -> Iterator[SuiteTest]:
     """Yield the tests with the settings that their workloads need on the server, and print these."""
     probes: dict[bytes, Probe] = {}
     for test in tests:

@@ -16,7 +16,7 @@ from ..api.text.formatting import shorten_path
 from ..campaign.ci.entries import Session, TableEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.run import SuiteRunner
-from ..campaign.ci.suite import Suite, Test, split_command
+from ..campaign.ci.suite import Suite, SuiteTest, split_command
 from ..campaign.engine import Engine
 from ..campaign.process_pool import ProcessPool
 from ..run.planning.config_parsing import convert_config_data_to_type
@@ -66,7 +66,7 @@ def _run_series(
 
     series = Series(subject)
     observe_project(series, root, quiet=quiet)
-    start = Test(name=name, seeds=subject.request.seeds)
+    start = SuiteTest(name=name, seeds=subject.request.seeds)
     tests = [
         msgspec.structs.replace(
             test,

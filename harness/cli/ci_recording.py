@@ -30,7 +30,7 @@ def record_failures(
     folder: Path,
     budget: Budget,
     max_cores: int | None,
-    tests: tuple[suite.Test, ...],
+    tests: tuple[suite.SuiteTest, ...],
     answers: list[SuiteTestResult],
     progress: Progress,
     as_json: bool,

@@ -12,7 +12,7 @@ from ..campaign.ci.entries import Session, SuiteEntry
 from ..campaign.ci.replays import PREFIX
 from ..campaign.ci.results import SuiteTestResult
 from ..campaign.ci.run import SuiteRunner
-from ..campaign.ci.suite import Suite, Test
+from ..campaign.ci.suite import Suite, SuiteTest
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import RunLine
 from ..tools.explore.suite_entry import run_search_of_test
@@ -25,7 +25,7 @@ class SeedTests(SuiteEntry):
     """The corpus and all tests with seeds. They are one entry, because they take turns within the budget."""
 
     suite: Suite
-    tests: Sequence[Test]
+    tests: Sequence[SuiteTest]
     corpus: list[tuple[str, Entry]]
     pool: ProcessPool
     progress: Progress
@@ -51,7 +51,7 @@ class SeedTests(SuiteEntry):
 class SimulatedSearch(SuiteEntry):
     """A test that sets `explore` for a simulated system."""
 
-    def __init__(self, test: Test, progress: Progress) -> None:
+    def __init__(self, test: SuiteTest, progress: Progress) -> None:
         self.name = test.name
         self._test = test
         self._progress = progress

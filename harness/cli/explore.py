@@ -15,7 +15,7 @@ from ..api.errors import StartError, UserError
 from ..api.probes import PROBE_INTERVAL, without_probes
 from ..api.settings import ANY
 from ..api.spec import Spec
-from ..campaign.definition import Test, parse_test_options
+from ..campaign.definition import TestDefinition, parse_test_options
 from ..campaign.engine import Budget, Engine
 from ..campaign.executors import LOCAL
 from ..campaign.journal import is_journal_of_runs
@@ -46,8 +46,8 @@ from .survey import search_after_survey
 from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_BUDGET_S = 600
-BRANCHING_DEFAULTS = Test(nemesis=ANY, time_limit_ms=60_000)
-DEFAULT_TEST = Test(nemesis="partition+kill+pause", time_limit_ms=30_000)
+BRANCHING_DEFAULTS = TestDefinition(nemesis=ANY, time_limit_ms=60_000)
+DEFAULT_TEST = TestDefinition(nemesis="partition+kill+pause", time_limit_ms=30_000)
 """The defaults of `--strategy mutate`."""
 
 
@@ -174,7 +174,7 @@ def command(
         journal=journal,
         writes_suite=True,
     )
-    fields = parse_test_options(given, Test).keys()
+    fields = parse_test_options(given, TestDefinition).keys()
     if request.has_short_runs(test.test, fields):  # They run every workload.
         choices = tuple(each for each in test.choices if not each.startswith("using --workload"))
         test = Resolution(test.test, choices, test.warnings)
@@ -338,7 +338,8 @@ def _choose_strategy(given: dict[str, Any], strategy: str | None, journal: Path 
     else:
         # These options describe the schedules to mutate, which is what they did before there was a choice.
         has_script = (
-            strategy is None and {"nemesis", "time_limit_ms"} & parse_test_options(given, Test).keys()
+            strategy is None
+            and {"nemesis", "time_limit_ms"} & parse_test_options(given, TestDefinition).keys()
         )
         reason = (
             "--nemesis or --time-limit is given (--strategy enumerate overrides this)" if has_script else ""

@@ -8,7 +8,7 @@ import msgspec
 
 from ..api.errors import UserError
 from ..api.fault_kind import get_fault_kind
-from ..campaign.definition import Test
+from ..campaign.definition import TestDefinition
 from ..campaign.resolution import build_test_from_user_options
 from ..run.planning.plan import resolve_plan
 
@@ -40,11 +40,11 @@ def group_by_purpose(descriptions: Mapping[str, str]) -> dict[str, dict[str, str
     return {title: rows for title, rows in (groups | {OTHER: rest}).items() if rows}
 
 
-def find_obstacles(names: Iterable[str], given: Mapping[str, str]) -> tuple[Test, dict[str, str]]:
+def find_obstacles(names: Iterable[str], given: Mapping[str, str]) -> tuple[TestDefinition, dict[str, str]]:
     """Return the test that the options describe, and why `chaos test` would reject each nemesis that it
     cannot run. Raises `UserError` if the test cannot run even without faults.
     """
-    test = build_test_from_user_options({**given, "--nemesis": ("none",)}, Test()).test
+    test = build_test_from_user_options({**given, "--nemesis": ("none",)}, TestDefinition()).test
     spec = test.to_run_spec()
     obstacles = {}
     resolve_plan(spec)

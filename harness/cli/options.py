@@ -15,7 +15,7 @@ from click.core import ParameterSource
 
 from ..api.spec import Field, list_user_settable_spec_fields, unwrap_annotated_type
 from ..campaign.conditions import LIMIT_KEYS
-from ..campaign.definition import Test, parse_test_options
+from ..campaign.definition import TestDefinition, parse_test_options
 from ..campaign.resolution import Resolution
 from ..run.planning.config_parsing import parse_duration_ms as parse_duration_ms
 from ..run.planning.config_parsing import parse_key_value_settings as parse_key_value_settings
@@ -23,7 +23,7 @@ from ..run.stored.store import DEFAULT_ROOT
 from .unused_options import print_warning
 
 F = TypeVar("F", bound=Callable[..., Any])
-T = TypeVar("T", bound=Test)
+T = TypeVar("T", bound=TestDefinition)
 
 JSON_HELP = "Print one JSON object and nothing else."
 SEED_HELP = "Random seed: a number, or 'random' to generate and print one."
@@ -99,7 +99,7 @@ def choose_seed(text: str | None, *, as_json: bool) -> int | None:
         seed = secrets.randbelow(2**31)
         click.echo(f"seed {seed}", err=as_json)
         return seed
-    return None if text is None else parse_test_options({"--seed": text}, Test)["seed"]
+    return None if text is None else parse_test_options({"--seed": text}, TestDefinition)["seed"]
 
 
 class AliasedOption(click.Option):
@@ -121,7 +121,7 @@ class SharedOption(AliasedOption):
 
 
 def with_test_options(
-    start: Test, *, without: Collection[str] = (), told: Mapping[str, str] | None = None
+    start: TestDefinition, *, without: Collection[str] = (), told: Mapping[str, str] | None = None
 ) -> Callable[[F], F]:
     """Return a decorator that adds a command-line option for each field of a test definition. The test
     `start` supplies the default values.
@@ -161,8 +161,8 @@ def with_test_options(
 
 def with_test_option(name: str, default: Any = None, told: str | None = None) -> Callable[[F], F]:
     """Return a decorator that adds the option for the single test field `name`."""
-    [field] = [field for field in list_user_settable_spec_fields(Test) if field.name == name]
-    return _make_click_option(field, getattr(Test(), name) if default is None else default, told)
+    [field] = [field for field in list_user_settable_spec_fields(TestDefinition) if field.name == name]
+    return _make_click_option(field, getattr(TestDefinition(), name) if default is None else default, told)
 
 
 def _make_click_option(field: Field, default: Any, help_text: str | None) -> Callable[[F], F]:

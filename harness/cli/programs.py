@@ -16,7 +16,7 @@ from ..api.config.disk_settings import DISK_MODEL
 from ..api.errors import UserError
 from ..api.results import Verdict
 from ..api.text.formatting import shorten_path
-from ..campaign.definition import Test, parse_test_options
+from ..campaign.definition import TestDefinition, parse_test_options
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, INVALID, UNKNOWN, VALID
 from ..disk.model import Rules
@@ -52,7 +52,7 @@ def build_program_test(
         raise UserError(f"only --check can read {OUTPUT}, which is the program's standard output")
     if foreign := sorted(given.keys() - {"--seed", "--set"}):
         raise UserError(f"{foreign[0]} does not apply to a program: remove it, or the command after `--`")
-    options = parse_test_options(given, Test)
+    options = parse_test_options(given, TestDefinition)
     settings = dict(options.get("settings", {}))
     rules = DISK_MODEL.parse(settings.pop(DISK_MODEL.name, DISK_MODEL.default))
     if settings:

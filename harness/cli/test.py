@@ -19,7 +19,7 @@ from ..api.wire_protocol import MissingFeatureError
 from ..campaign.conditions import GateTest, require_limits
 from ..campaign.coverage import find_coverage
 from ..campaign.decision import Decision, FailureWatch, decide
-from ..campaign.definition import Test, parse_test_options
+from ..campaign.definition import TestDefinition, parse_test_options
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import (
     describe_expectation,
@@ -150,7 +150,7 @@ def _adopt(probe: Probe, as_json: bool) -> Spec:
     return probe.spec
 
 
-def _warn_about_unused_options(test: Test, verify_determinism: bool, is_series: bool) -> None:
+def _warn_about_unused_options(test: TestDefinition, verify_determinism: bool, is_series: bool) -> None:
     if verify_determinism:
         warn_about_ineffective_flags(
             "--expect --sometimes --jobs --budget --fail-fast --shard --resume --junit --out --guided "

@@ -17,7 +17,7 @@ from ..api.events import DescribedEvent, Holds, RuleBroken, describe_events, get
 from ..api.history.history import History
 from ..api.results import Anomaly, Result, TimelineEntry
 from ..api.settings import Scope
-from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ..histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ..histories.analysis.timeline import fault_entries
 
 SETTING = Scope("harness")(
@@ -72,7 +72,7 @@ def add_needed_steps(
 
 
 def _select_reactions(
-    events: Sequence[DescribedEvent], faults: Sequence[Outage], anomaly: Anomaly, end: int
+    events: Sequence[DescribedEvent], faults: Sequence[FaultInterval], anomaly: Anomaly, end: int
 ) -> Iterator[DescribedEvent]:
     """Yield the most relevant node events between each start or end of a fault and the next."""
     counts = Counter(each.text for each in events)

@@ -39,7 +39,7 @@ from ..api.history.history import History
 from ..api.history.ops import AS_LEADER, Operation
 from ..api.results import Anomaly, Blame, Result, StepKind, StepRole, TimelineEntry
 from ..api.text.formatting import join_names_as_english_list
-from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ..histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ..histories.analysis.timeline import (
     COLOUR,
     ESSENTIAL,
@@ -656,7 +656,9 @@ class _TimelineBuilder:
         return get_replica_value_at_time(subject, self._said.get(subject, ()), self._reloads, node, time)
 
 
-def _find_setup_faults(faults: Sequence[Outage], nodes: set[str], start: int, end: int) -> list[RankedEntry]:
+def _find_setup_faults(
+    faults: Sequence[FaultInterval], nodes: set[str], start: int, end: int
+) -> list[RankedEntry]:
     """Return the faults that a short timeline must keep, although they may be far from its operations: the
     last changes of the cluster, and an advance of time with the absences of `nodes` during it.
     """

@@ -12,7 +12,7 @@ import msgspec
 
 from ..api.history.history import History
 from ..api.schedule import Fault
-from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ..histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 
 
 class Overtaking(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +49,7 @@ def find_overtakings(history: History, faults: Sequence[Fault]) -> list[Overtaki
     return overtakings
 
 
-def _outlasts(fault: Outage, time_ns: int) -> bool:
+def _outlasts(fault: FaultInterval, time_ns: int) -> bool:
     # A killed client is replaced at once, and a change of the members is no failure.
     if fault.replaces_clients or fault.fault_kind_definition.changes_cluster:
         return False

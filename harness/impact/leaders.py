@@ -9,7 +9,7 @@ from ..api.checker import CheckContext
 from ..api.events import Holds, decode_events
 from ..api.history.history import History
 from ..api.impact import AFTERMATH_NS
-from ..histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ..histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 
 
 class _Election(NamedTuple):
@@ -31,7 +31,7 @@ def find_deposing_faults(
     if not elections and not is_leaderless:
         return [fault.earliest_start for fault in faults if _spares_a_node(fault, nodes)]
 
-    def has_deposed(fault: Outage) -> bool:
+    def has_deposed(fault: FaultInterval) -> bool:
         # An election that began during the fault may end after it.
         ended = fault.end or history.end_ns
         until = min([ended + AFTERMATH_NS, *(f.earliest_start for f in faults if f.earliest_start > ended)])
@@ -55,5 +55,5 @@ def _list_elections(context: CheckContext) -> Iterator[_Election]:
                 yield _Election(event.time, former, held.holder)
 
 
-def _spares_a_node(fault: Outage, nodes: int) -> bool:
+def _spares_a_node(fault: FaultInterval, nodes: int) -> bool:
     return nodes > 1 and not (fault.pauses_or_stops_target_nodes and len(fault.targets) >= nodes)

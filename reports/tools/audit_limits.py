@@ -7,7 +7,7 @@ from math import log10
 from typing import NamedTuple
 
 from ...harness.api.text.quantities import DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, YEAR_MS
-from ...harness.tools.audit.experiments.limits import Condition, Limit, LimitResult, Probe
+from ...harness.tools.audit.experiments.limits import AbsenceTrial, Condition, Limit, LimitResult
 from ...harness.tools.audit.experiments.needs import lacks_rate
 from ...harness.tools.audit.model import Need
 from ...harness.tools.audit.quantities import format_duration, format_size
@@ -63,7 +63,7 @@ def describe_caveat(limit: LimitResult) -> str:
     return "" if limit.stand_in is None else f"tested as {_format_amount(limit, limit.stand_in)}"
 
 
-def describe_probe(limit: LimitResult, probe: Probe) -> str:
+def describe_probe(limit: LimitResult, probe: AbsenceTrial) -> str:
     absence = _format_amount(limit, probe.absence)
     # A rounded absence would look equal to the limit.
     if limit.after_ms and limit.after_bytes is None and limit.stand_in is None:

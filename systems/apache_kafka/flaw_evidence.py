@@ -19,7 +19,7 @@ from ...harness.api.injection.data_files import CORRUPTION_KINDS
 from ...harness.api.injection.request_delay import ALL_REQUESTS, REQUEST_DELAY
 from ...harness.api.node import NodeEvent
 from ...harness.api.results import Anomaly
-from ...harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from ..broker.coordination.coordinator_log import OFFSETS, compute_coordinator_partition
 from ..broker.observation.events import ControllerElected, GroupOffsetsExpired
 from ..broker.releases import RELEASES
@@ -72,7 +72,7 @@ class _Run:
     def decode(self, kind: type[E]) -> list[tuple[NodeEvent, E]]:
         return select_events(self._events, kind)
 
-    def get_end(self, fault: Outage) -> int:
+    def get_end(self, fault: FaultInterval) -> int:
         return self.history.end_ns if fault.end is None else fault.end
 
 
@@ -116,7 +116,7 @@ def _find_end_of_isolation(run: _Run, node: str, time: int) -> int:
     return time
 
 
-def _is_uninformed(run: _Run, node: str, fault: Outage, time: int) -> bool:
+def _is_uninformed(run: _Run, node: str, fault: FaultInterval, time: int) -> bool:
     """Return True if a fault isolates a node from the controller at `time`, and not only from other nodes."""
     active = [event.node for event in run.controllers if event.time <= time][-1:]
     if fault.kind == "partition" and active:
@@ -124,7 +124,7 @@ def _is_uninformed(run: _Run, node: str, fault: Outage, time: int) -> bool:
     return _is_isolated(node, fault)
 
 
-def _is_isolated(node: str, fault: Outage) -> bool:
+def _is_isolated(node: str, fault: FaultInterval) -> bool:
     if fault.kind == "partition":
         return any(
             node in link and not any(end.startswith("client-") for end in link) for link in fault.links
@@ -132,7 +132,7 @@ def _is_isolated(node: str, fault: Outage) -> bool:
     return node in fault.targets and fault.fault_kind_definition.leaves == "stalled"
 
 
-def _is_stopped(node: str, fault: Outage) -> bool:
+def _is_stopped(node: str, fault: FaultInterval) -> bool:
     return node in fault.targets and fault.fault_kind_definition.leaves == "stopped"
 
 
@@ -145,7 +145,7 @@ def _find_leaders_after_power_loss(run: _Run, anomalies: Sequence[Anomaly]) -> I
     times = {op.index: op.time for op in run.history.ops}
     instances = [each for anomaly in anomalies for each in anomaly.data.get("instances", ())]
 
-    def lacks_record(name: str, term: _Term, loss: Outage) -> bool:
+    def lacks_record(name: str, term: _Term, loss: FaultInterval) -> bool:
         # An instance begins with the invocation and the completion of the operation that saw the offset.
         return any(
             starts.get((name, term.epoch), math.inf) <= each["offset"]

@@ -6,7 +6,7 @@ import asyncio
 
 from ...harness.api.cluster import Cluster
 from ..rpc import RpcClient
-from .messages import CODEC, Probe, State
+from .messages import CODEC, State, StateRequest
 
 PROBE_HOST = "health-probe"
 TIMEOUT_MS = 1000
@@ -77,7 +77,7 @@ async def _query_health_of_all_nodes(cluster: Cluster) -> list[State | None]:
 async def _query_node_health(cluster: Cluster, node: str) -> State | None:
     link = RpcClient(cluster.address(node, client=PROBE_HOST), CODEC)
     try:
-        state: State = await link.call(Probe(), timeout_ms=TIMEOUT_MS)
+        state: State = await link.call(StateRequest(), timeout_ms=TIMEOUT_MS)
         return state
     except (OSError, TimeoutError):
         return None

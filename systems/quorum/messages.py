@@ -98,7 +98,7 @@ class Differing(msgspec.Struct, frozen=True, tag="differing"):
     cells: tuple[tuple[str, Cell], ...] = ()
 
 
-class Probe(msgspec.Struct, frozen=True, tag="probe"):
+class StateRequest(msgspec.Struct, frozen=True, tag="probe"):
     """A request for a node's health state, which the harness uses to check that the cluster is ready or
     has recovered.
     """
@@ -128,7 +128,7 @@ class State(msgspec.Struct, frozen=True, tag="state"):
 
 
 CODEC = Codec(
-    *(Read, Found, Store, Stored, Update, Beat, Compare, Differing, Probe, State),
+    *(Read, Found, Store, Stored, Update, Beat, Compare, Differing, StateRequest, State),
     *CONSENSUS,
     *MEMBERSHIP,
     *OPERATOR_MESSAGES,

@@ -23,7 +23,7 @@ from .membership.messages import AskRing, Begin, Fetch, Operate, OtherRing, Prep
 from .membership.restoration import Restoration
 from .membership.service import Membership
 from .membership.streaming import Streaming
-from .messages import CODEC, Beat, Compare, Probe, Read, State, Store, Update
+from .messages import CODEC, Beat, Compare, Read, State, StateRequest, Store, Update
 from .operations import Operations
 from .replica import Replica
 from .resp.commands import Commands
@@ -164,7 +164,7 @@ class QuorumNode:
                 return self._driver.on_ring_status_request(message)
             case Begin():
                 return self._driver.on_membership_change_request(message)
-            case Probe():
+            case StateRequest():
                 return self._get_health_state()
             case Ranged() | Decide() | WhoVotes() | Held():
                 return self._consensus.handle(message)

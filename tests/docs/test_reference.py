@@ -156,16 +156,16 @@ def test_commands_in_the_docs_are_understood(
     context = command.make_context("chaos test", shlex.split(line)[2:])
     given = {
         f"--{field.command_line_option_name}": context.params[field.name]
-        for field in list_user_settable_spec_fields(definition.Test)
+        for field in list_user_settable_spec_fields(definition.TestDefinition)
         if context.get_parameter_source(field.name) is click.core.ParameterSource.COMMANDLINE
     }
     with context:
-        test = print_chosen_defaults(build_test_from_user_options(given, definition.Test()))
+        test = print_chosen_defaults(build_test_from_user_options(given, definition.TestDefinition()))
     assert resolve_plan(test.to_run_spec()).schedule is not None
 
 
 def test_the_gate_page_names_every_key_of_its_file() -> None:
     page = (GUIDES / "ci.md").read_text()
-    of_a_test = {field.key for field in list_user_settable_spec_fields(suite.Test)}
+    of_a_test = {field.key for field in list_user_settable_spec_fields(suite.SuiteTest)}
     known = {*of_a_test, *suite.Suite.__struct_encode_fields__} - {"tests"}
     assert [key for key in sorted(known) if f"`{key}`" not in page] == []

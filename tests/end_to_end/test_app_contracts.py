@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from chaos_harness.harness.api.errors import UserError
-from chaos_harness.harness.campaign.definition import Test as Definition
+from chaos_harness.harness.campaign.definition import TestDefinition as Definition
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.stored.outcome import Outcome

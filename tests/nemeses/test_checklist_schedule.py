@@ -12,7 +12,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
 from chaos_harness.harness.run.stored import store
 from chaos_harness.harness.run.stored.repro import format_repro_command
@@ -43,7 +43,7 @@ ONE_BROKER = {"nodes": 1, "settings": {"replication.factor": 1, "min.insync.repl
 
 def build_spec(**options: Any) -> Spec:
     options = {"input": "orders", "output": "invoices", **options}
-    return build_app_test("cat", options, Test()).test.to_run_spec()
+    return build_app_test("cat", options, TestDefinition()).test.to_run_spec()
 
 
 def plan(**options: Any) -> Plan:

@@ -41,7 +41,7 @@ class Replayer:
 
 def decide(runs, name="test", **keys):
     """Return the stored result of a test with these runs."""
-    tests = (suite.Test(name=name, seed=runs[0].seed, seeds=len(runs), **keys),)
+    tests = (suite.SuiteTest(name=name, seed=runs[0].seed, seeds=len(runs), **keys),)
     tests = (msgspec.structs.replace(tests[0], expect=tests[0].complete_expectation()),)
     [result] = SuiteRunner(suite.Suite(tests=tests), tests, Engine(Replayer(runs))).run()
     return msgspec.to_builtins(result)

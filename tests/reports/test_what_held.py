@@ -8,7 +8,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.fault_kind import fault_kinds
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.histories.analysis.fault_intervals import Outage, label_fault
+from chaos_harness.harness.histories.analysis.fault_intervals import FaultInterval, label_fault
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.reports.blame import describe_cause
 from chaos_harness.reports.findings import describe_held
@@ -104,7 +104,7 @@ def test_a_server_is_not_blamed_for_a_guarantee_that_its_adapter_does_not_state(
     ],
 )
 def test_label_of_a_fault(kind, targets, selector, params, label):
-    fault = Outage(
+    fault = FaultInterval(
         0, kind, tuple(targets.split()), 0, 5 * 10**9, params=(*params.items(),), selector=selector
     )
     assert label_fault(fault) == label
@@ -113,4 +113,4 @@ def test_label_of_a_fault(kind, targets, selector, params, label):
 @pytest.mark.parametrize("kind", fault_kinds())
 def test_every_kind_has_a_label(kind):
     params = (("kinds", ("vote",)),) if kind == "hold-message" else ()
-    assert "{" not in label_fault(Outage(0, kind, ("b1",), 0, 10**9, params=params))
+    assert "{" not in label_fault(FaultInterval(0, kind, ("b1",), 0, 10**9, params=params))

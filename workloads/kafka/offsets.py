@@ -55,7 +55,7 @@ class Offsets(OneTopic, ReadsLogBack):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
         sender = Sender(log)
-        probe = Probe(log, self.get_partitions(test.config))
+        probe = EndOffsetReader(log, self.get_partitions(test.config))
         reader = Reader(
             log,
             str(test.config.get("isolation.level", "read_committed")),
@@ -89,7 +89,7 @@ class Offsets(OneTopic, ReadsLogBack):
         )
 
 
-class Probe:
+class EndOffsetReader:
     """A client that queries the end offsets of partitions without consuming records."""
 
     def __init__(self, log: Log, partitions: Sequence[TopicPartition]) -> None:

@@ -14,7 +14,7 @@ import msgspec
 
 from ....harness.api.clients.client_activity import ClientActivity
 from ....harness.api.node import NodeEvent
-from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import FaultInterval
 from ....harness.tools.app.matching import OutputRecord
 from ..final_reads import Observations
 from ..matching.total_keys import list_time_period_fields
@@ -41,7 +41,7 @@ class PeriodFields(msgspec.Struct):
 
 
 def list_takeovers(
-    program: ClientActivity, events: Sequence[NodeEvent], faults: Sequence[Outage]
+    program: ClientActivity, events: Sequence[NodeEvent], faults: Sequence[FaultInterval]
 ) -> dict[str, list[tuple[int, int]]]:
     """Return the time spans in which an instance may have taken over each input partition."""
     takeovers: dict[str, list[tuple[int, int]]] = {}

@@ -9,7 +9,7 @@ from functools import cached_property
 
 from ....harness.api.clients.client_activity import Committed, Read, SentWithoutAcks, Wrote
 from ....harness.api.results import TimelineEntry
-from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import FaultInterval
 from ....harness.histories.analysis.timeline import RankedEntry
 from ....harness.tools.app.comparison import Input
 from .entries import Entry, Paths, Write, Writes
@@ -31,7 +31,7 @@ class Case:
     clauses: list[str] = field(default_factory=list)
     """The description of the record's fate, for the summary of the anomaly."""
     steps: list[RankedEntry] = field(default_factory=list)
-    faults: list[Outage] = field(default_factory=list)
+    faults: list[FaultInterval] = field(default_factory=list)
     """The faults that touched the record."""
     client: str = ""
     """The client whose library the advice is worded for."""

@@ -9,7 +9,7 @@ from itertools import pairwise
 
 from ....harness.api.clients.client_activity import ClientActivity, Committed, PartitionsAssigned
 from ....harness.api.node import NodeEvent
-from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import FaultInterval
 from ..explain.instances import EXITED, STARTED
 
 GRACEFUL = frozenset({"stop", "launch"})
@@ -25,7 +25,7 @@ class Run:
     """
 
     def __init__(
-        self, activity: ClientActivity, events: Iterable[NodeEvent] = (), faults: Sequence[Outage] = ()
+        self, activity: ClientActivity, events: Iterable[NodeEvent] = (), faults: Sequence[FaultInterval] = ()
     ) -> None:
         self.activity = activity
         self.faults = faults
@@ -113,7 +113,7 @@ class Run:
             )
         )
 
-    def list_faults(self, instance: str, start: int, end: int) -> list[Outage]:
+    def list_faults(self, instance: str, start: int, end: int) -> list[FaultInterval]:
         """Return the faults that touched an instance or the servers between two times."""
         return [
             fault
@@ -122,7 +122,7 @@ class Run:
             and (start <= fault.start <= end if self._ends_process(fault) else fault.overlaps(start, end))
         ]
 
-    def list_disturbances(self, instance: str, start: int, end: int) -> list[Outage]:
+    def list_disturbances(self, instance: str, start: int, end: int) -> list[FaultInterval]:
         """Return the faults that may have made a request fail while its instance kept running."""
         faults = self.list_faults(instance, start, end)
         return [fault for fault in faults if not self._ends_process(fault) and fault.kind not in GRACEFUL]
@@ -134,8 +134,8 @@ class Run:
             for fault in self.list_faults(instance, start, end)
         )
 
-    def _affects(self, fault: Outage, instance: str) -> bool:
+    def _affects(self, fault: FaultInterval, instance: str) -> bool:
         return any(map(fault.affects_node, [instance] if instance else self.instances))
 
-    def _ends_process(self, fault: Outage) -> bool:
+    def _ends_process(self, fault: FaultInterval) -> bool:
         return fault.fault_kind_definition.leaves == "stopped" and self._affects(fault, "")

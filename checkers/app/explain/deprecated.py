@@ -15,7 +15,7 @@ from ....harness.api.clients.client_activity import ClientActivity, Committed, W
 from ....harness.api.history.ops import Operation
 from ....harness.api.node import NodeEvent
 from ....harness.api.results import TimelineEntry
-from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import FaultInterval
 from ....harness.histories.analysis.timeline import RankedEntry
 from ....harness.tools.app.comparison import DOUBLED, LOST, TORN, Input, InputAnomaly, Output
 from ....harness.tools.app.endpoints import RECORDER
@@ -115,15 +115,15 @@ class DiagnosisContext:
     writes_first: bool = False
     everywhere: bool = False
     homes: Mapping[str | None, Collection[str]] = field(default_factory=dict)
-    faults: Sequence[Outage] = ()
+    faults: Sequence[FaultInterval] = ()
     sent: Mapping[str, int] = field(default_factory=dict)
 
 
 def _open_books(
     around: DiagnosisContext, input: Input, outputs: Sequence[Output] = ()
 ) -> tuple[Entry, Books]:
-    faults = [*around.faults, *(Outage(0, "pause", ("app",), *span) for span in around.away)]
-    faults += [Outage(0, "kill", ("app",), time) for time in around.hits]
+    faults = [*around.faults, *(FaultInterval(0, "pause", ("app",), *span) for span in around.away)]
+    faults += [FaultInterval(0, "kill", ("app",), time) for time in around.hits]
     run = Run(around.program, [NodeEvent(0, "app", STARTED, {})], faults)
     writes = Writes(run, outputs, around.gone)
     paths = Paths(run, writes, {output.place.rpartition("/")[0] for output in outputs})
@@ -163,7 +163,7 @@ def collect_group_facts(
     hits: Sequence[int],
     away: Sequence[tuple[int, int]],
     gone: Sequence[tuple[int, Wrote]],
-    faults: Sequence[Outage] = (),
+    faults: Sequence[FaultInterval] = (),
 ) -> list[DiagnosisContext]:
     books = Diagnoser(Run(program), known, found, {"app.output": ""}).books
     homes, sent = (

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ....harness.api.clients.client_activity import GENERATION
 from ....harness.api.node import NodeEvent
-from ....harness.histories.analysis.fault_intervals import Outage
+from ....harness.histories.analysis.fault_intervals import FaultInterval
 
 STARTED = "program-started"
 EXITED = "program-ended"
@@ -31,7 +31,7 @@ class Owner(NamedTuple):
 
 
 def find_owner_of_partition(
-    partition: str, events: Sequence[NodeEvent], until: int, faults: Sequence[Outage] = ()
+    partition: str, events: Sequence[NodeEvent], until: int, faults: Sequence[FaultInterval] = ()
 ) -> Owner:
     """Return the owner of a partition at the time `until`, as far as the events show it."""
     started: dict[str, int] = {}

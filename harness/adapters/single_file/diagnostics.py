@@ -17,7 +17,7 @@ from ...api.results import Anomaly
 from ...api.schedule import BEFORE_CRASH
 from ...api.text.formatting import format_seconds, join_names_as_english_list
 from ...api.wire_protocol import Shard
-from ...histories.analysis.fault_intervals import Outage, find_fault_intervals
+from ...histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 
 NEMESIS_BY_EFFECT = {"stopped": "kill", "unreachable": "partition", "stalled": "pause"}
 """Maps each effect of a fault on a node to the nemesis that causes it. Each finds bugs that the others
@@ -165,7 +165,7 @@ def iter_unchanged_leader_hints(has_led: Mapping[str, bool], file: str, history:
     yield f"no failover was tested: only {leader} was seen to lead" + (f", and {advice}" if advice else "")
 
 
-def _advise_longer_faults(outages: Sequence[Outage], file: str, history: History) -> str:
+def _advise_longer_faults(outages: Sequence[FaultInterval], file: str, history: History) -> str:
     longest = max(((outage.end or history.end_ns) - outage.start for outage in outages), default=0)
     if longest < SHORTEST_ELECTION_NS:
         return ""

@@ -29,7 +29,7 @@ def load_system(path: Path) -> SingleFileSystem:
     return EmbeddedSystem(path) if load_adapter(path).get("embedded") else ServerSystem(path)
 
 
-class Probe:
+class HealthCheckClient:
     """Makes the calls of a single-file adapter's health check through a driver."""
 
     def __init__(self, node: str, driver: stores.Caller, *, has_jobs: bool = False) -> None:
@@ -91,7 +91,7 @@ class ServerSystem(TomlSystem):
 
     def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
         has_jobs = "jobs" in self.declaration.capabilities
-        return cast(AdapterClient, Probe(node, self._probing[node], has_jobs=has_jobs))
+        return cast(AdapterClient, HealthCheckClient(node, self._probing[node], has_jobs=has_jobs))
 
     async def is_healthy(self, cluster: Cluster) -> bool:
         # The drivers outlive one check, because starting them may take longer than a probe may.
@@ -159,7 +159,7 @@ class EmbeddedSystem(TomlSystem):
         return client
 
     def _create_operator_client(self, cluster: Cluster, node: str) -> AdapterClient:
-        return cast(AdapterClient, Probe(node, embedded.RelayConnection(cluster, node, HOST)))
+        return cast(AdapterClient, HealthCheckClient(node, embedded.RelayConnection(cluster, node, HOST)))
 
     async def check_integrity(
         self, cluster: Cluster, node: str, config: Mapping[str, Any]

@@ -23,7 +23,7 @@ from .results import (
     make_untested,
     select_advice,
 )
-from .suite import Test
+from .suite import SuiteTest
 
 PREFIX = "corpus: "
 
@@ -34,7 +34,7 @@ class Replay:
     """
 
     def __init__(
-        self, name: str, entry: Entry, test: Test | None, engine: Engine, after: After | None
+        self, name: str, entry: Entry, test: SuiteTest | None, engine: Engine, after: After | None
     ) -> None:
         self.spec = replay_spec(entry, None if test is None else test.to_run_spec(0))
         self.search: NearbySearch | None = None

@@ -36,7 +36,7 @@ from .results import (
     format_repro,
     select_advice,
 )
-from .suite import Suite, Test
+from .suite import Suite, SuiteTest
 
 SEARCH_SHARE = 0.5
 """The fraction of the budget that searches for stale corpus entries may use before the tests have run."""
@@ -51,7 +51,7 @@ class SuiteRunner:
     def __init__(
         self,
         suite: Suite,
-        tests: tuple[Test, ...],
+        tests: tuple[SuiteTest, ...],
         engine: Engine,
         observe: Callable[[int, int, RunLine], None] = lambda done, total, run: None,
         after_search: After | None = None,
@@ -100,7 +100,7 @@ class SuiteRunner:
         watches = {test.name: FailureWatch(test.to_requirements()) for test in self._tests}
         total = sum(test.seeds for test in self._tests)
 
-        def record_run_and_report_progress(test: Test, run: RunLine) -> None:
+        def record_run_and_report_progress(test: SuiteTest, run: RunLine) -> None:
             runs[test.name].append(run)
             if watches[test.name].has_failed(run):
                 self._engine.record_failure()
@@ -112,7 +112,7 @@ class SuiteRunner:
             for test in self._tests
         ]
 
-    def _build_test_result_from_runs(self, test: Test, runs: list[RunLine]) -> SuiteTestResult:
+    def _build_test_result_from_runs(self, test: SuiteTest, runs: list[RunLine]) -> SuiteTestResult:
         required, doubts = test.to_requirements(), self._engine.list_doubts(len(runs), test.seeds)
         decision = decide(runs, required, doubts=doubts)
         finding, notes = _describe_checks(
@@ -157,7 +157,7 @@ class SuiteRunner:
             outage_s=_find_longest_outage_s(runs) or msgspec.UNSET,
         )
 
-    def _rerun_failing_seed(self, test: Test, run: RunLine) -> FailedRun:
+    def _rerun_failing_seed(self, test: SuiteTest, run: RunLine) -> FailedRun:
         spec = test.to_run_spec(run.seed)
         same = True
         seen: list[RunLine] = []
@@ -180,7 +180,7 @@ class SuiteRunner:
         )
 
 
-def _describe_checks(test: Test, runs: list[RunLine], checks: Decision) -> tuple[str, tuple[str, ...]]:
+def _describe_checks(test: SuiteTest, runs: list[RunLine], checks: Decision) -> tuple[str, tuple[str, ...]]:
     """Return what a test has found apart from its limits, and the notes on that."""
     if checks.verdict is not Verdict.VALID:
         return checks.reason, ()
@@ -203,7 +203,7 @@ def _describe_checks(test: Test, runs: list[RunLine], checks: Decision) -> tuple
     return finding, tuple(dict.fromkeys(notes))
 
 
-def _list_caveats(test: Test, runs: list[RunLine]) -> Iterator[str]:
+def _list_caveats(test: SuiteTest, runs: list[RunLine]) -> Iterator[str]:
     seen = [run.tested.failovers for run in runs if run.tested and run.tested.failovers]
     if seen and all(failovers.untested for failovers in seen):
         yield seen[0].untested
@@ -214,7 +214,7 @@ def _list_caveats(test: Test, runs: list[RunLine]) -> Iterator[str]:
         yield "the machine was busy, which can make outages longer"
 
 
-def _list_pointers(test: Test, run: RunLine) -> Iterator[str]:
+def _list_pointers(test: SuiteTest, run: RunLine) -> Iterator[str]:
     yield f"reproduce: {format_repro(test.to_run_spec(run.seed), run, test.schedule_file)}"
     if run.dir and (report := Path(run.dir) / "report.html").exists():
         yield f"report: {shorten_path(report)}"
@@ -225,13 +225,13 @@ def _find_longest_outage_s(runs: list[RunLine]) -> float:
     return max((impact.longest_outage_s or 0.0 for impact in impacts), default=0.0)
 
 
-def select_tests_for_shard(tests: tuple[Test, ...], index: int, count: int) -> tuple[Test, ...]:
+def select_tests_for_shard(tests: tuple[SuiteTest, ...], index: int, count: int) -> tuple[SuiteTest, ...]:
     """Return every `count`-th test, starting at the 1-based `index`. Tests are not split, because an
     expectation applies to all seeds of a test.
     """
     return tuple(Shard(index, count).select(tests))
 
 
-def _interleave_runs_of_tests(tests: tuple[Test, ...]) -> Iterator[tuple[Test, Spec]]:
+def _interleave_runs_of_tests(tests: tuple[SuiteTest, ...]) -> Iterator[tuple[SuiteTest, Spec]]:
     for number in range(max((test.seeds for test in tests), default=0)):
         yield from ((test, test.to_run_spec(test.seed + number)) for test in tests if number < test.seeds)

@@ -61,7 +61,7 @@ NOT_IN_SIMULATED_SEARCH = ("seeds", "runs", "allow-unknown")
 """The keys that a simulated search ignores. Releases accepted them, so they only cause a warning."""
 
 
-class Test(GateTest, frozen=True, kw_only=True):
+class SuiteTest(GateTest, frozen=True, kw_only=True):
     """One test in a suite: the options of `chaos test`, plus options that apply only to `chaos ci`."""
 
     name: str
@@ -78,7 +78,7 @@ class Test(GateTest, frozen=True, kw_only=True):
         return msgspec.structs.replace(super().to_requirements(), allow_unknown=self.allow_unknown)
 
 
-class AdapterSearch(Test, frozen=True, kw_only=True):
+class AdapterSearch(SuiteTest, frozen=True, kw_only=True):
     """A test that sets `explore` for an adapter file on a real backend."""
 
     given: frozenset[str]
@@ -93,7 +93,7 @@ class KnownBug(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Suite(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="kebab"):
-    tests: tuple[Test, ...]
+    tests: tuple[SuiteTest, ...]
     budget: str | float | None = None
     """The wall-clock time limit, or None for no limit."""
     cores: int | None = None
@@ -133,7 +133,7 @@ def find_suite_file(path: Path | None, where: Path) -> Path:
 
 def load_suite(
     path: Path,
-    report: Callable[[Resolution[Test]], object] = lambda resolution: None,
+    report: Callable[[Resolution[SuiteTest]], object] = lambda resolution: None,
     *,
     seed: int | None = None,
 ) -> Suite:
@@ -197,19 +197,19 @@ def split_command(command: str, at: str) -> list[str]:
         raise UserError(f"{at}.command: {error}: close the quote, or give a list of words") from None
 
 
-def _parse_suite_test_entry(given: Mapping[str, Any], at: str, folder: Path) -> Resolution[Test]:
+def _parse_suite_test_entry(given: Mapping[str, Any], at: str, folder: Path) -> Resolution[SuiteTest]:
     start = _make_test_with_default_options(given, at, folder)
     resolution = build_test_from_user_options(_default_nemesis(given), start, at=at, folder=folder)
     test = resolution.test
     is_adapter = registry.is_adapter_file_path(test.system) and not registry.is_simulated(test.backend)
     if test.explore is not None and is_adapter:
-        fields = frozenset(parse_test_options(given, Test, at=at, folder=folder))
+        fields = frozenset(parse_test_options(given, SuiteTest, at=at, folder=folder))
         if unused := [key for field, key in NOT_IN_ADAPTER_SEARCH.items() if field in fields]:
             raise UserError(
                 f"{at}: the search of an adapter chooses its own runs, and takes known findings in 'accept': "
                 f"remove '{unused[0]}', or remove 'explore'"
             )
-        search: Test = AdapterSearch(**msgspec.structs.asdict(test), given=fields)
+        search: SuiteTest = AdapterSearch(**msgspec.structs.asdict(test), given=fields)
         resolution = Resolution(search, resolution.choices, resolution.warnings)
     return _prefix_messages_with_test_name(resolution, given)
 
@@ -223,7 +223,7 @@ def _find_front_ends(given: Mapping[str, Any]) -> dict[str, FrontEnd]:
 
 def _parse_front_end_entry(
     front_end: FrontEnd, given: Mapping[str, Any], at: str, folder: Path
-) -> Resolution[Test]:
+) -> Resolution[SuiteTest]:
     """Parse an entry of a front end, such as `[[apps]]`."""
     given = _default_nemesis(given)
     start = _make_test_with_default_options(given, at, folder)
@@ -234,16 +234,16 @@ def _default_nemesis(given: Mapping[str, Any]) -> Mapping[str, Any]:
     return {"nemesis": ANY, **given} if "explore" in given else given
 
 
-def _make_test_with_default_options(given: Mapping[str, Any], at: str, folder: Path) -> Test:
+def _make_test_with_default_options(given: Mapping[str, Any], at: str, folder: Path) -> SuiteTest:
     if "name" not in given:
         raise UserError(f"{at}: 'name' is missing")
     schedule = given.get("schedule")
-    return Test(name="", schedule_file=str(folder / schedule) if isinstance(schedule, str) else "")
+    return SuiteTest(name="", schedule_file=str(folder / schedule) if isinstance(schedule, str) else "")
 
 
 def _prefix_messages_with_test_name(
-    resolution: Resolution[Test], given: Mapping[str, Any]
-) -> Resolution[Test]:
+    resolution: Resolution[SuiteTest], given: Mapping[str, Any]
+) -> Resolution[SuiteTest]:
     """Prefix each message about a test's options with the test's name. Also add warnings about options
     that exist only in suite files.
     """

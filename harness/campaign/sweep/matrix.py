@@ -26,7 +26,7 @@ from ...run.execution.run_secrets import mask_secrets_in_spec
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
 from ...run.planning.plan import resolve_plan
 from ..coverage import required_situations
-from ..definition import AtLeastOne, Test, apply_options_to_test, parse_test_options
+from ..definition import AtLeastOne, TestDefinition, apply_options_to_test, parse_test_options
 from ..expect import parse_expected_anomalies
 from .answer import validate_answer
 from .failures import apply_failure, find_failure
@@ -63,7 +63,7 @@ MATRIX_ONLY_FIELDS = frozenset({"system", "nemesis", "seed", "seeds", "situation
 """Fields that a row cannot override."""
 
 
-class Matrix(Test, frozen=True, kw_only=True):
+class Matrix(TestDefinition, frozen=True, kw_only=True):
     """A test that is run for every combination of configuration (row) and nemesis (column).
 
     `expect` applies to cells without their own prediction. `about` is printed above the table, and `question`
@@ -314,7 +314,7 @@ def parse_varied(vary: Any, settings: Container[str]) -> dict[str, list[str]]:
     the fixed ones.
     """
     if isinstance(vary, Mapping):
-        flat = parse_test_options({"settings": vary}, Test, at="vary")["settings"]
+        flat = parse_test_options({"settings": vary}, TestDefinition, at="vary")["settings"]
         lists = convert_config_data_to_type(flat, dict[str, list[Any]], "vary")
         pairs = [(key, [format_setting_value(value) for value in values]) for key, values in lists.items()]
     else:
@@ -383,13 +383,13 @@ def _parse_configuration_row(given: Any, at: str) -> Row:
     own = {key: row[key] for key in ("name", "predict") if key in row}
     others = {key: value for key, value in row.items() if key not in {*own, "changes", FAILURE}}
     changes = parse_test_options(
-        {**others, **row.get("changes", {})}, Test, at=at, without=MATRIX_ONLY_FIELDS
+        {**others, **row.get("changes", {})}, TestDefinition, at=at, without=MATRIX_ONLY_FIELDS
     )
     of_row = {key: changes.pop(key) for key in ("settings", "bugs") if key in changes}
     return msgspec.structs.replace(convert_config_data_to_type(own, Row, at), **of_row, changes=changes)
 
 
-def name_configuration(test: Test) -> str:
+def name_configuration(test: TestDefinition) -> str:
     """Return the profile and the settings of a test, as the name of a study's only row."""
     settings = mask_secrets_in_spec(test.to_run_spec()).settings
     parts = [f"profile {test.profile}"] if test.profile else []

@@ -27,7 +27,7 @@ NOTABLE_DELAY_NS = 10_000_000
 _ROLE = re.compile(r"(leader|controller|coordinator)(\([^()]*\))?")
 
 
-class Outage(msgspec.Struct, frozen=True):
+class FaultInterval(msgspec.Struct, frozen=True):
     """The interval during which one fault was active.
 
     `index` and `undone` are the history indices of its start and end events. `end` is None if the history
@@ -99,13 +99,13 @@ class Outage(msgspec.Struct, frozen=True):
         return [o for o in others if (node, o) in self.links or (o, node) in self.links]
 
 
-def find_fault_intervals(history: History) -> list[Outage]:
+def find_fault_intervals(history: History) -> list[FaultInterval]:
     """Return the fault intervals in start order, excluding faults that had no target or verifiably no
     effect.
     """
     injected = history.injected_faults
     kinds = fault_kinds() if injected else {}
-    found: list[Outage] = []
+    found: list[FaultInterval] = []
     active: dict[tuple[object, str], int] = {}
     missed: set[int] = set()
     invoked: dict[tuple[str, str], int] = {}
@@ -143,12 +143,12 @@ def get_last_fault_end_time(history: History) -> int | None:
     return max((fault.time for fault in history.faults), default=0)
 
 
-def _build_outage_from_fault_event(op: Op, injecting_ns: int) -> Outage:
+def _build_outage_from_fault_event(op: Op, injecting_ns: int) -> FaultInterval:
     links = op.value.get("links")
     params = op.value.get("params")
     if isinstance(params, dict) and "action" in op.value:
         params = {**params, "action": op.value["action"]}  # The schedule may have left it to chance.
-    return Outage(
+    return FaultInterval(
         index=op.index,
         kind=op.f,
         targets=tuple(str(t) for t in op.value["targets"]),
@@ -160,7 +160,7 @@ def _build_outage_from_fault_event(op: Op, injecting_ns: int) -> Outage:
     )
 
 
-def describe_fault_start(outage: Outage) -> str:
+def describe_fault_start(outage: FaultInterval) -> str:
     """Describe the start of a fault, for example `b1 and b2 are paused`."""
     targets, params = _resolve_targets(outage)
     return _fill_fault_description_template(
@@ -168,7 +168,7 @@ def describe_fault_start(outage: Outage) -> str:
     )
 
 
-def label_fault(outage: Outage) -> str:
+def label_fault(outage: FaultInterval) -> str:
     """Name a fault with its targets and its duration, for example `leader b1 paused for 5 s`."""
     kind = outage.fault_kind_definition
     name, remark = _name_fault(outage)
@@ -178,7 +178,7 @@ def label_fault(outage: Outage) -> str:
     return f"{name} ({remark})" if remark else name
 
 
-def identify_fault(outage: Outage) -> FaultIdentity:
+def identify_fault(outage: FaultInterval) -> FaultIdentity:
     """Return the parts of a fault's label, except for its duration."""
     name, remark = _name_fault(outage)
     if remark and not outage.fault_kind_definition.names_mechanism:
@@ -192,7 +192,7 @@ def identify_fault(outage: Outage) -> FaultIdentity:
     )
 
 
-def _name_fault(outage: Outage) -> tuple[str, str]:
+def _name_fault(outage: FaultInterval) -> tuple[str, str]:
     """Return what a fault did to which targets, and the remark that ends its label."""
     targets, params = _resolve_targets(outage)
     if len(targets) == 1 and (role := _ROLE.fullmatch(outage.selector)):
@@ -207,7 +207,7 @@ def _name_fault(outage: Outage) -> tuple[str, str]:
     return (name, remark[:-1]) if bracket and text.endswith(")") else (text, "")
 
 
-def _resolve_targets(outage: Outage) -> tuple[tuple[str, ...], dict[str, Any]]:
+def _resolve_targets(outage: FaultInterval) -> tuple[tuple[str, ...], dict[str, Any]]:
     """Return the targets and the parameters with which a fault is described."""
     params = {p.name: p.default for p in outage.fault_kind_definition.parameters} | dict(outage.params)
     if "(" in str(params.get("to", "")) and outage.links:
@@ -221,7 +221,7 @@ def _resolve_targets(outage: Outage) -> tuple[tuple[str, ...], dict[str, Any]]:
     return targets, params
 
 
-def describe_fault_end(outage: Outage) -> str:
+def describe_fault_end(outage: FaultInterval) -> str:
     """Describe the end of a fault, for example `b1 and b2 run again`."""
     return _fill_fault_description_template(
         outage.fault_kind_definition.ends or f"{outage.kind} of {{who}} ends", outage.targets
@@ -229,7 +229,7 @@ def describe_fault_end(outage: Outage) -> str:
 
 
 def describe_fault_effect(
-    outage: Outage, node: str, peers: Sequence[str], *, also: Sequence[str] = ()
+    outage: FaultInterval, node: str, peers: Sequence[str], *, also: Sequence[str] = ()
 ) -> str:
     """Describe in the past tense how the fault affected `node` and the nodes in `also`: `b1 was cut off
     from b2 and b3 at 12.411 s`.

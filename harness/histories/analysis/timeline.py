@@ -15,7 +15,7 @@ from ...api.events import DescribedEvent, Holds, RecordsRemoved
 from ...api.expiry import ADVANCE_TIME
 from ...api.results import StepKind, StepRole, TimelineEntry
 from ...api.text.formatting import format_seconds
-from .fault_intervals import NOTABLE_DELAY_NS, Outage, describe_fault_end, describe_fault_start
+from .fault_intervals import NOTABLE_DELAY_NS, FaultInterval, describe_fault_end, describe_fault_start
 
 MOST_MOMENTS = 15
 REPEAT_WINDOW_NS = 100_000_000
@@ -146,7 +146,7 @@ def _collapse_repeats(ordered: Sequence[RankedEntry]) -> list[RankedEntry]:
 
 
 def fault_entries(
-    faults: Sequence[Outage],
+    faults: Sequence[FaultInterval],
     start: int,
     end: int,
     *,
@@ -177,7 +177,7 @@ def fault_entries(
     return beats
 
 
-def _heals_while_down(fault: Outage, faults: Sequence[Outage]) -> bool:
+def _heals_while_down(fault: FaultInterval, faults: Sequence[FaultInterval]) -> bool:
     """Return True if the nodes that were cut off are down at the heal, which therefore changes nothing."""
     if not fault.links or fault.end is None:
         return False
@@ -186,7 +186,7 @@ def _heals_while_down(fault: Outage, faults: Sequence[Outage]) -> bool:
     return down.issuperset(fault.targets) and all(down.intersection(link) for link in fault.links)
 
 
-def build_fault_steps(fault: Outage) -> list[TimelineEntry]:
+def build_fault_steps(fault: FaultInterval) -> list[TimelineEntry]:
     """Return the steps for a fault and for its heal, if any. Each has the time at which it began, so that
     it precedes its effects.
     """
@@ -208,8 +208,8 @@ def build_fault_steps(fault: Outage) -> list[TimelineEntry]:
 
 
 def drop_unrelated_faults(
-    faults: Iterable[Outage], involved: Collection[str], servers: Iterable[str]
-) -> list[Outage]:
+    faults: Iterable[FaultInterval], involved: Collection[str], servers: Iterable[str]
+) -> list[FaultInterval]:
     """Return the faults except those that touched only servers that are not `involved` with the record.
 
     Faults on clients are kept, and so are all faults if no server is known to be involved.
@@ -241,6 +241,6 @@ def find_removal_by_leader(
     return None
 
 
-def find_active_faults(faults: Sequence[Outage], start: int, end: int) -> tuple[int, ...]:
+def find_active_faults(faults: Sequence[FaultInterval], start: int, end: int) -> tuple[int, ...]:
     """Return the history indices of the faults that were active at any time between `start` and `end`."""
     return tuple(sorted(fault.index for fault in faults if fault.overlaps(start, end)))

@@ -23,7 +23,7 @@ from ...files.first_error import (
     is_intentional,
 )
 from ...files.server_logs import LogLine, is_panic, read_log_growth, read_server_log
-from ...histories.analysis.fault_intervals import Outage, describe_fault_effect, find_fault_intervals
+from ...histories.analysis.fault_intervals import FaultInterval, describe_fault_effect, find_fault_intervals
 
 EXIT_WINDOW_NS = 10 * 10**9
 """How long after a fault such as a full disk a node may still exit because of it, and how long a panic may
@@ -68,7 +68,7 @@ class ExitCauses:
                 return "the node was added during the run, and may lack the data that it needs"
         return None
 
-    def _find_unsafe_setting(self, power: Outage) -> str | None:
+    def _find_unsafe_setting(self, power: FaultInterval) -> str | None:
         others = [each for each in self._faults if each.kind == "power" and each.is_active_at(power.start)]
         off = {node for each in (power, *others) for node in each.targets} - {*self._topology.clients}
         anyway = list(self._system.get_permitted_anomalies(self._config, Strain()))

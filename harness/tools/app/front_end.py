@@ -12,7 +12,7 @@ from ...api.errors import UserError
 from ...api.front_end import Command, FrontEnd, Resolution
 from ...api.settings import format_setting_value
 from ...api.spec import Spec
-from ...campaign.definition import Test, apply_options_to_test, parse_test_options
+from ...campaign.definition import TestDefinition, apply_options_to_test, parse_test_options
 from ...campaign.resolution import Options, build_test_from_user_options
 from .command_name import abbreviate_command
 from .options import (
@@ -25,7 +25,7 @@ from .options import (
 from .scenarios import is_checklist_run
 from .settings import ADAPTIVE_WAIT, RECHECK_CONTRACT
 
-T = TypeVar("T", bound=Test)
+T = TypeVar("T", bound=TestDefinition)
 
 
 class AppFrontEnd(FrontEnd):

@@ -15,7 +15,7 @@ from ...campaign.ci.results import (
     format_repro,
     select_advice,
 )
-from ...campaign.ci.suite import Test
+from ...campaign.ci.suite import SuiteTest
 from ...campaign.controls import with_controls
 from ...campaign.decision import FailureWatch, is_failure
 from ...campaign.engine import Budget
@@ -33,7 +33,7 @@ MAX_FAILURES = 3
 
 
 def run_search_of_test(
-    test: Test, remaining: Budget, root: Path, cores: int | None, after: After | None
+    test: SuiteTest, remaining: Budget, root: Path, cores: int | None, after: After | None
 ) -> SuiteTestResult:
     """Search for the test's `explore` time, or for what remains of the suite's budget. The search ends at the
     first anomaly that the test does not expect. Raises `KeyboardInterrupt` if it is interrupted.

@@ -8,7 +8,7 @@ import pytest
 
 from chaos_harness.checkers.app.explain.instances import find_owner_of_partition
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.histories.analysis.fault_intervals import Outage
+from chaos_harness.harness.histories.analysis.fault_intervals import FaultInterval
 from tests.checkers.app.app_runs import S, run
 
 INPUTS = " ".join(map(str, range(1, 16)))
@@ -57,7 +57,7 @@ def test_the_owner_is_named_only_as_precisely_as_the_events_allow() -> None:
     events = [start(0, "app1"), start(0, "app2"), assign(1, "a", "orders/0"), assign(1, "b", "orders/1")]
     assert find_owner_of_partition("orders/0", events, 99 * S).instances == ("app1", "app2")
     heard = [*events, NodeEvent(4 * S, "b1", "client-heard", {"group": "g", "member": "b"})]
-    pause = Outage(0, "pause", ("app2",), 2 * S, 5 * S)
+    pause = FaultInterval(0, "pause", ("app2",), 2 * S, 5 * S)
     assert find_owner_of_partition("orders/0", heard, 99 * S, [pause]).instances == ("app2",)
     rebalance = NodeEvent(6 * S, "b1", "group-generation", {"group": "g", "members": ["a", "c"]})
     events += [start(5, "app2"), rebalance, assign(7, "c", "orders/1")]

@@ -10,7 +10,7 @@ from chaos_harness.harness.api.text.product_settings import (
     load_equivalents,
     load_known_setting_names,
 )
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.ineffective_options import describe_ignored_settings
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
 from chaos_harness.harness.run.planning.plan import list_declared_settings, resolve_plan
@@ -55,7 +55,7 @@ def test_a_run_takes_the_equivalent(workload, given, ours):
 
 
 def test_a_translation_is_printed():
-    resolution = build_test_from_user_options({"set": ["message.timeout.ms=3000"]}, Test())
+    resolution = build_test_from_user_options({"set": ["message.timeout.ms=3000"]}, TestDefinition())
     assert resolution.choices == ("using delivery.timeout.ms=3000 for message.timeout.ms=3000",)
 
 

@@ -71,7 +71,7 @@ class FakeExecutor:
 def run_gate(
     version: str, build: str = "", failing: tuple[int, ...] = (), runs: int | None = None, **test: Any
 ) -> dict[str, run.SuiteTestResult]:
-    tests = (suite.Test(name="test", **{"seed": 1_000, **test}),)
+    tests = (suite.SuiteTest(name="test", **{"seed": 1_000, **test}),)
     spec = msgspec.structs.replace(RECORD, chaos_version=version)
     entry = Entry(anomaly="lost-write", test="test", summary="", spec=spec, build=build)
     executor: Any = FakeExecutor(failing)

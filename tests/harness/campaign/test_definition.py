@@ -12,12 +12,12 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec, list_user_settable_spec_fields
 from chaos_harness.harness.campaign.ci import suite
-from chaos_harness.harness.campaign.definition import Test, apply_options_to_test
+from chaos_harness.harness.campaign.definition import TestDefinition, apply_options_to_test
 from chaos_harness.harness.campaign.expect import Expectation, parse_expected_anomalies
 from chaos_harness.harness.campaign.sweep import matrix
 from chaos_harness.harness.cli import group
 
-ASKED = Test(
+ASKED = TestDefinition(
     workload="append",
     backend="local",
     nodes=5,
@@ -64,7 +64,7 @@ ASKED = Test(
 )
 def test_all_spellings_are_equivalent(given: dict[str, Any]) -> None:
     rest = {"workload": "append", "nodes": 5, "rate": 3, "seed": 7, "runs": 3}
-    assert apply_options_to_test({**rest, **given}, Test()) == ASKED
+    assert apply_options_to_test({**rest, **given}, TestDefinition()) == ASKED
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_all_spellings_are_equivalent(given: dict[str, Any]) -> None:
 )
 def test_error_uses_the_given_spelling(given: dict[str, Any], complaint: str) -> None:
     with pytest.raises(UserError, match=complaint):
-        apply_options_to_test(given, Test())
+        apply_options_to_test(given, TestDefinition())
 
 
 @pytest.mark.parametrize("name", ["test", "sweep", "study", "explore"])

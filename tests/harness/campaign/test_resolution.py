@@ -21,7 +21,7 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci.suite import load_suite
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.ineffective_options import describe_ineffective_options
 from chaos_harness.harness.campaign.resolution import (
     build_test_from_user_options,
@@ -167,7 +167,7 @@ def test_an_app_has_two_instances_by_default(folder: Path) -> None:
 
 
 def test_an_app_with_episodes_or_from_an_old_suite_is_reproduced() -> None:
-    spec = build_app_test("cat", APP, Test()).test.to_run_spec()
+    spec = build_app_test("cat", APP, TestDefinition()).test.to_run_spec()
     assert_same_run([msgspec.structs.replace(spec, episodes="3.0")])
     del spec.settings["app.instances"]
     assert "--instances 1" in format_repro_command(spec)
@@ -275,7 +275,7 @@ def test_replacing_the_settings_of_a_marker_is_reported(folder: Path) -> None:
 
 def test_an_adapter_file_is_found_next_to_the_suite(tmp_path: Path) -> None:
     CliRunner().invoke(chaos, ["new", "system", str(tmp_path / "mine.py")])
-    test = build_test_from_user_options({"system": "./mine.py"}, Test(), folder=tmp_path).test
+    test = build_test_from_user_options({"system": "./mine.py"}, TestDefinition(), folder=tmp_path).test
     assert (test.system, test.workload, test.backend) == (str(tmp_path / "mine.py"), "register", "local")
 
 
@@ -283,7 +283,7 @@ def test_an_adapter_file_is_found_next_to_the_suite(tmp_path: Path) -> None:
 def test_a_step_that_the_system_lacks_is_a_warning(system, warnings):
     step = "coordinator.prepare_commit.written"
     schedule = Schedule((Fault(at_ms=0, kind="pause", selector="b1", params={"step": step}),))
-    found = describe_ineffective_options(Test(system=system, schedule=schedule), ())
+    found = describe_ineffective_options(TestDefinition(system=system, schedule=schedule), ())
     assert [f"waits in vain for {step}" in each for each in found] == [True] * warnings
 
 
@@ -292,7 +292,7 @@ def test_a_step_that_the_system_lacks_is_a_warning(system, warnings):
 )
 def test_a_schedule_in_seconds_is_a_warning(durations, warnings):
     faults = tuple(Fault(at_ms=10, kind="kill", selector="b1", duration_ms=each) for each in durations)
-    found = describe_ineffective_options(Test(schedule=Schedule(faults)), ())
+    found = describe_ineffective_options(TestDefinition(schedule=Schedule(faults)), ())
     assert ["if you meant seconds" in each for each in found] == [True] * warnings
 
 

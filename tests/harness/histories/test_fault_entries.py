@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from chaos_harness.harness.api.history.history import build_history
-from chaos_harness.harness.histories.analysis.fault_intervals import Outage, find_fault_intervals
+from chaos_harness.harness.histories.analysis.fault_intervals import FaultInterval, find_fault_intervals
 from chaos_harness.harness.histories.analysis.timeline import drop_unrelated_faults, fault_entries
 
 S = 10**9
@@ -41,7 +41,7 @@ def test_steps_have_the_time_of_their_beginning(until_s: int, steps: list[tuple[
 def test_only_faults_on_bystanders_are_dropped(
     target: str, links: list[tuple[str, str]], is_kept: bool
 ) -> None:
-    faults = [Outage(0, "partition", (target,), 0, links=frozenset(links))]
+    faults = [FaultInterval(0, "partition", (target,), 0, links=frozenset(links))]
     servers = ["b1", "b2", "c1"]
     assert bool(drop_unrelated_faults(faults, ["b1", "b2"], servers)) == is_kept
     assert drop_unrelated_faults(faults, [], servers) == faults
@@ -51,5 +51,7 @@ def test_only_faults_on_bystanders_are_dropped(
     ("killed", "kinds"), [("b1", ["fault", "fault"]), ("b3", ["fault", "heal", "fault"])]
 )
 def test_healing_the_links_of_a_dead_node_is_no_step(killed: str, kinds: list[str]) -> None:
-    cut = Outage(0, "partition", ("b1",), 1, end=3, links=frozenset({("b1", "b2")}))
-    assert [each.moment.kind for each in fault_entries([cut, Outage(1, "kill", (killed,), 2)], 0, 9)] == kinds
+    cut = FaultInterval(0, "partition", ("b1",), 1, end=3, links=frozenset({("b1", "b2")}))
+    assert [
+        each.moment.kind for each in fault_entries([cut, FaultInterval(1, "kill", (killed,), 2)], 0, 9)
+    ] == kinds

@@ -9,7 +9,7 @@ import pytest
 from chaos_harness.harness.api.failures import IntentionalExit
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.ci.suite import Test as SuiteTest
+from chaos_harness.harness.campaign.ci.suite import SuiteTest
 from chaos_harness.harness.campaign.decision import decide
 from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.campaign.tally import summarize_runs

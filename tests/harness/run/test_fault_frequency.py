@@ -67,7 +67,7 @@ def test_an_invalid_frequency_is_rejected(value: str) -> None:
 
 def test_a_frequency_without_effect_is_reported() -> None:
     def warn(frequency: float, **options: object) -> list[str]:
-        test = definition.Test(settings={"fault.frequency": frequency}, **options)
+        test = definition.TestDefinition(settings={"fault.frequency": frequency}, **options)
         return list(describe_ineffective_options(test, ()))
 
     assert warn(4, nemesis="kill") == warn(0.5, nemesis="wipe") == []

@@ -69,7 +69,7 @@ def test_an_expected_anomaly_does_not_hide_an_unproven_one(also, code, outcome):
     run = summarize_run(Outcome(Spec(), check(hang([]), is_overloaded=True), None))
     expected = (*(each.name for each in run.anomalies), *also)
     assert compute_exit_code(Summary(verdict=run.verdict, reason=None, runs=(run,)), expected) == code
-    test = suite.Test(name="gate", expect=expected, seeds=1, nemesis="none")
+    test = suite.SuiteTest(name="gate", expect=expected, seeds=1, nemesis="none")
     assert OUTCOMES[decide([run], test.to_requirements()).verdict] == outcome
 
 

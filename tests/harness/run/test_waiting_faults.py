@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from chaos_harness.harness.api.results import Blame, Verdict
 from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.execution.execute import execute_spec
@@ -112,7 +112,9 @@ def test_destructive_nemeses_wait(nemesis):
     [({"on": "local"}, True), ({"on": "local", "time-limit": 60}, False), ({"on": "sim"}, False)],
 )
 def test_overtime_only_on_real_backends_without_a_time_limit(options, waits):
-    test = build_test_from_user_options({"workload": "produce", "nemesis": "kill", **options}, Test()).test
+    test = build_test_from_user_options(
+        {"workload": "produce", "nemesis": "kill", **options}, TestDefinition()
+    ).test
     plan = resolve_plan(test.to_run_spec())
     assert bool(plan.spec.config["overtime.ms"]) is waits
     assert [each.condition for each in plan.schedule.faults[0].conditions] == ["writes"] * waits

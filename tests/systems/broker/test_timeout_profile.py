@@ -7,7 +7,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -26,7 +26,9 @@ WAITS = ("op", "stall", "recovery", "final", "membership")
 
 
 def build(settings, **options) -> Spec:
-    return build_test_from_user_options({"settings": settings, **options}, Test()).test.to_run_spec()
+    return build_test_from_user_options(
+        {"settings": settings, **options}, TestDefinition()
+    ).test.to_run_spec()
 
 
 def resolve(settings, **options) -> Spec:

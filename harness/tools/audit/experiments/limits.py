@@ -89,7 +89,7 @@ class LimitTest(NamedTuple):
     """False if the setting is the limit by definition, as a TTL is, so that it can decide without a run."""
 
 
-class Probe(msgspec.Struct, frozen=True):
+class AbsenceTrial(msgspec.Struct, frozen=True):
     """The runs with one length of absence."""
 
     absence: int
@@ -102,8 +102,8 @@ class Probe(msgspec.Struct, frozen=True):
 
 class LimitResult(Limit, frozen=True, kw_only=True):
     state: LimitState
-    below: Probe | None = None
-    above: Probe | None = None
+    below: AbsenceTrial | None = None
+    above: AbsenceTrial | None = None
     stand_in: int | None = None
     reason: str = ""
     """Why the limit is not confirmed."""
@@ -120,7 +120,7 @@ class LimitResult(Limit, frozen=True, kw_only=True):
         return self.maximum_ms is not None and (self.needed_ms or 0) > self.maximum_ms
 
     @property
-    def probes(self) -> tuple[Probe, ...]:
+    def probes(self) -> tuple[AbsenceTrial, ...]:
         return tuple(probe for probe in (self.below, self.above) if probe)
 
 
@@ -139,7 +139,9 @@ def run_limit_tests(runner: Runner, tests: Sequence[LimitTest]) -> list[LimitRes
     return [_run_test(runner, test) for test in tests]
 
 
-def run_probe(runner: Runner, test: LimitTest, absence: int, seeds: int, harm: Harm | None = None) -> Probe:
+def run_probe(
+    runner: Runner, test: LimitTest, absence: int, seeds: int, harm: Harm | None = None
+) -> AbsenceTrial:
     """Keep the party away for `absence`, and look for `harm`, or else for any harm of the scenario."""
     assert test.build_trial is not None
     (runs,) = runner.run_trials([test.build_trial(absence)], seeds)
@@ -148,10 +150,10 @@ def run_probe(runner: Runner, test: LimitTest, absence: int, seeds: int, harm: H
         return run.harms.get(harm, "") if harm else next(iter(run.harms.values()), "")
 
     if found := next(filter(find_harm, runs), None):
-        return Probe(absence, "found", found.dir, find_harm(found))
+        return AbsenceTrial(absence, "found", found.dir, find_harm(found))
     if clean := next((run for run in runs if not run.doubt), None):
-        return Probe(absence, "not-found", clean.dir)
-    return Probe(absence, "inconclusive", runs[0].dir or None, runs[0].doubt)
+        return AbsenceTrial(absence, "not-found", clean.dir)
+    return AbsenceTrial(absence, "inconclusive", runs[0].dir or None, runs[0].doubt)
 
 
 def _choose_absences(test: LimitTest) -> tuple[int | None, int | None]:
@@ -187,7 +189,7 @@ def _run_test(runner: Runner, test: LimitTest) -> LimitResult:
     return LimitResult(**fields, state=state, below=below, above=above, stand_in=test.stand_in, reason=reason)
 
 
-def _explain_mismatch(below: Probe | None, above: Probe | None) -> str:
+def _explain_mismatch(below: AbsenceTrial | None, above: AbsenceTrial | None) -> str:
     if below and below.state == "found":
         return f"a shorter absence already did harm: {below.detail}"
     if unclear := next((probe for probe in (below, above) if probe and probe.state == "inconclusive"), None):

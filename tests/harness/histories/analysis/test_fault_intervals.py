@@ -14,7 +14,7 @@ from chaos_harness.harness.api.text.formatting import (
     join_names_as_english_list,
 )
 from chaos_harness.harness.histories.analysis.fault_intervals import (
-    Outage,
+    FaultInterval,
     describe_fault_effect,
     describe_fault_end,
     describe_fault_start,
@@ -29,8 +29,8 @@ from chaos_harness.harness.histories.analysis.timeline import (
 )
 
 
-def outage(kind: str, *targets: str, **params: object) -> Outage:
-    return Outage(1, kind, targets, 12_411_000_000, params=tuple(sorted(params.items())))
+def outage(kind: str, *targets: str, **params: object) -> FaultInterval:
+    return FaultInterval(1, kind, targets, 12_411_000_000, params=tuple(sorted(params.items())))
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def outage(kind: str, *targets: str, **params: object) -> Outage:
         (outage("flood", "b1"), "flood hits b1", "flood of b1 ends"),
     ],
 )
-def test_faults(fault: Outage, began: str, ended: str) -> None:
+def test_faults(fault: FaultInterval, began: str, ended: str) -> None:
     assert (describe_fault_start(fault), describe_fault_end(fault)) == (began, ended)
 
 
@@ -90,7 +90,7 @@ def test_every_fault_kind_gives_its_targets_and_times(kind: str) -> None:
 
 
 def test_nodes_separated_by_a_cut() -> None:
-    cut = Outage(1, "partition", ("b1",), 0, links=frozenset({("b1", "b2"), ("client-0", "b1")}))
+    cut = FaultInterval(1, "partition", ("b1",), 0, links=frozenset({("b1", "b2"), ("client-0", "b1")}))
     assert describe_fault_effect(cut, "b1", ["b2", "b3"]) == "b1 was cut off from b2 at 0.000 s"
 
 
@@ -111,7 +111,7 @@ def test_a_node_that_lost_other_links_than_those_to_its_peers_was_cut_off_from_t
 
 
 def test_selected_nodes_are_named() -> None:
-    cut = Outage(
+    cut = FaultInterval(
         1,
         "partition",
         ("b1",),
@@ -146,5 +146,5 @@ def test_timeline_keeps_steps_near_the_evidence() -> None:
 
 def test_split_of_all_nodes_names_one_side():
     links = frozenset({("n1", "n2"), ("n3", "n2")})
-    split = Outage(0, "partition", ("n1", "n2", "n3"), 0, links=links, params=(("shape", "halves"),))
+    split = FaultInterval(0, "partition", ("n1", "n2", "n3"), 0, links=links, params=(("shape", "halves"),))
     assert describe_fault_start(split) == "the network is split, n1 and n3 on one side"

@@ -14,7 +14,7 @@ from chaos_harness.harness.antithesis.properties import FailedEvaluation, Observ
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, ScenarioStep
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.campaign.definition import Test
+from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.tools.compose import request
 from chaos_harness.harness.tools.compose.antithesis.results import RunProperties, Span, describe_faults_before
@@ -96,7 +96,7 @@ def test_succession_needs_no_volumes(options):
 def test_the_front_end_turns_an_entry_into_a_test():
     entry = {"name": "a", "command": ["test"], "nemesis": "kill", "time-limit": "2m", "seeds": 5}
     with fake_project(Path("/shop")):
-        test = ComposeFrontEnd().to_spec(entry, Test(), at="compose[0]", folder=Path("/shop")).test
+        test = ComposeFrontEnd().to_spec(entry, TestDefinition(), at="compose[0]", folder=Path("/shop")).test
     assert (test.backend, test.nemesis, test.time_limit_ms, test.seeds) == ("compose", "kill", 120_000, 5)
 
 

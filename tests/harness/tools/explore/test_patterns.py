@@ -173,7 +173,7 @@ def test_an_entry_is_tried_only_where_its_schedule_applies(system, workload, nem
 def test_a_suite_tries_the_patterns_within_its_budget(tmp_path, seconds, outcome, reason):
     pattern = next(each for each in SIMULATED if each.entry)
     options = {"workload": pattern.directed.workload, "settings": pattern.directed.settings}
-    test = suite.Test(name="mine", nemesis="any", explore="5m", bugs=(pattern.entry,), **options)
+    test = suite.SuiteTest(name="mine", nemesis="any", explore="5m", bugs=(pattern.entry,), **options)
     result = run_search_of_test(test, Budget(seconds), tmp_path, 1, None)
     assert (result.outcome, result.runs) == (outcome, 0)
     assert result.reason.endswith(reason)
