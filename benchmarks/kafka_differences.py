@@ -23,7 +23,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.text.versions import Version, parse_version
 from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
-from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.tools.translation.settings import PATIENCE_MS
 from chaos_harness.systems.apache_kafka.settings import JARS
 from chaos_harness.systems.apache_kafka.versions import OLDEST

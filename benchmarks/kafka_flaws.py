@@ -24,9 +24,9 @@ from chaos_harness.harness.api.settings import ANY
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.runs import summarize_run
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.run.planning.random_settings import mark_random_settings
 from chaos_harness.harness.run.reruns.determinism import HASH_SEED
-from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
 from chaos_harness.harness.tools.explore.branching.start import run_branching_search
 from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.systems.broker.releases import RELEASES

@@ -16,7 +16,7 @@ from ..harness.campaign.shrink.failure_rate import FailureRate
 from ..harness.campaign.tally import Summary, Tally
 from ..harness.faults.failovers import Failovers
 from ..harness.run.checking.tested import Tested, sum_fault_counts_of_runs
-from ..harness.run.stored.outcome import load_stored_run_outcome
+from ..harness.run.outcome import load_stored_run_outcome
 from .account.build import list_confirmations
 from .account.failure import build_price
 from .account.faults import describe_costliest

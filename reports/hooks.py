@@ -6,8 +6,8 @@ from pathlib import Path
 
 from ..harness.api.results import Verdict
 from ..harness.campaign.conditions import measure_limits
+from ..harness.run.outcome import Outcome
 from ..harness.run.reruns.setting_ablation import verify_stored_suspects
-from ..harness.run.stored.outcome import Outcome
 
 
 def try_write_report(

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ..harness.api.results import Verdict
+from ..harness.run.outcome import Outcome
 from ..harness.run.stored import store
-from ..harness.run.stored.outcome import Outcome
 from .hooks import has_passed, write_unless_valid
 
 

@@ -14,7 +14,7 @@ from ..harness.api.results import Verdict
 from ..harness.api.text.formatting import format_count, shorten_path
 from ..harness.campaign.decision import Decision, is_failure
 from ..harness.campaign.exit_codes import INVALID, VALID
-from ..harness.run.stored.outcome import load_stored_run_outcome
+from ..harness.run.outcome import load_stored_run_outcome
 from .advice import format_entries
 from .hazards import format_hazards
 from .junit import STATUSES, Case, Status

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from functools import partial
 
+from ..run.outcome import Outcome
 from ..run.reruns.setting_ablation import verify_suspects
-from ..run.stored.outcome import Outcome
 from .process_pool import After
 
 

@@ -18,8 +18,8 @@ from ..api.probes import PROBE_INTERVAL
 from ..api.spec import Spec
 from ..api.text.versions import parse_series
 from ..files import json_lines
-from ..run.execution.run_secrets import mask_secrets_in_spec
 from ..run.planning.plan import get_chaos_version
+from ..run.secrets import mask_secrets_in_spec
 from .runs import RunLine
 
 

@@ -18,8 +18,8 @@ from ..api.text.masking import mask_secrets_in_text
 from ..api.wire_protocol import FORCED
 from ..api.workload import Workload
 from ..client_log import capture_client_log
-from ..run.execution.run_secrets import expand_environment_references
 from ..run.planning.plan import resolve_plan
+from ..run.secrets import expand_environment_references
 
 MAIN_WORKLOADS = (
     *("produce", "txn", "group", "eos"),

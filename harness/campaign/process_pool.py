@@ -30,9 +30,9 @@ from ..api.errors import StartError, UserError
 from ..api.spec import Spec
 from ..run.execution.early_end import EndsEarly
 from ..run.execution.execute import execute_spec
+from ..run.outcome import Outcome
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
-from ..run.stored.outcome import Outcome
 from .runs import RunLine, summarize_run
 
 RUNS_PER_PROCESS = 20

@@ -20,7 +20,7 @@ from ..explain.flaws import list_flaws
 from ..run.checking.advice import AdviceEntry, collect_advice, merge_advice
 from ..run.checking.tested import Tested
 from ..run.checking.verdict import RunResult
-from ..run.stored.outcome import Outcome
+from ..run.outcome import Outcome
 
 
 class Detection(msgspec.Struct, frozen=True):

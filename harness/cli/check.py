@@ -36,7 +36,6 @@ from ..histories.analysis.text_diagram import draw_first_violation
 from ..histories.mapping.model import HistoryMapping
 from ..histories.mapping.report import MappingReport
 from ..histories.reading import find_history_file
-from ..run.checking.accepted_flaws import validate_accepted_flaws
 from ..run.checking.check_history import check_history, draft_mapping, find_checkers_for_model
 from ..run.checking.check_options import reject_unused_options
 from ..run.checking.check_run import check_and_explain
@@ -48,10 +47,11 @@ from ..run.checking.check_settings import (
 )
 from ..run.checking.signatures import accept_afterwards
 from ..run.checking.verdict import RunResult
+from ..run.outcome import Outcome
+from ..run.planning.accepted_flaws import validate_accepted_flaws
 from ..run.recording import Problem, Recording
 from ..run.reruns.setting_ablation import copy_rerun_findings
 from ..run.stored import repro, store
-from ..run.stored.outcome import Outcome
 from ..run.stored.stored_code import format_code_notices, load_system_safely
 from ..tools.app.settings import recheck_settings
 from . import mapping_options, options

@@ -31,8 +31,8 @@ from ..drivers.command import anchor_command
 from ..drivers.kafka import DEFAULTS
 from ..drivers.pool import read_declaration
 from ..drivers.protocol import Declaration
+from ..run.outcome import Outcome
 from ..run.planning.plan import resolve_plan
-from ..run.stored.outcome import Outcome
 from ..tools.client_suite.error_codes import find_error_codes
 from ..tools.client_suite.guarantees import (
     GUARANTEES,

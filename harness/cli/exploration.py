@@ -41,8 +41,8 @@ from ..run.checking.signatures import (
 )
 from ..run.checking.situations import select_situations_of_workload
 from ..run.checking.verdict import RunResult
+from ..run.outcome import Outcome, load_stored_run_outcome
 from ..run.planning.config_parsing import parse_duration_ms
-from ..run.stored.outcome import Outcome, load_stored_run_outcome
 from ..tools.explore.branching.start import find_reason_against_branching, run_branching_search
 from ..tools.explore.causes import MAX_CAUSES, abbreviate_names
 from ..tools.explore.cells import NO_FAILOVER

@@ -16,8 +16,8 @@ from ..api.config.real_defaults import has_real_defaults
 from ..api.errors import UserError
 from ..api.spec import Spec
 from ..campaign.tally import Summary
-from ..run.execution.run_secrets import mask_secrets_in_spec
-from ..run.stored.outcome import Outcome
+from ..run.outcome import Outcome
+from ..run.secrets import mask_secrets_in_spec
 from ..run.stored.stored_code import load_system_safely
 from .options import is_verbose
 

@@ -22,12 +22,12 @@ from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
 from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
-from ..run.execution.run_secrets import mask_secrets_in_spec
+from ..run.outcome import load_stored_run_outcome
 from ..run.planning.plan import Plan, pin_former_defaults, resolve_plan
 from ..run.reruns.determinism import find_history_difference
+from ..run.secrets import mask_secrets_in_spec
 from ..run.stored import store
 from ..run.stored.crash_state import DIRECTORY, read_crash_state
-from ..run.stored.outcome import load_stored_run_outcome
 from ..run.stored.repro import update_repro_command
 from ..run.stored.stored_code import format_code_notices
 from ..tools.crash_states.findings import replay_crash_state

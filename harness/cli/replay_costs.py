@@ -19,9 +19,9 @@ from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.tally import summarize_runs
+from ..run.outcome import load_stored_run_outcome
 from ..run.planning.plan import Plan, resolve_plan
 from ..run.stored import store
-from ..run.stored.outcome import load_stored_run_outcome
 from ..tools.translation.agreement import Comparison, compare_runs, describe_start_times
 from ..tools.translation.confirmation import Confirmation, plan_confirmation
 from ..tools.translation.settings import describe_changes, name_release

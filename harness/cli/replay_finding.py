@@ -26,9 +26,9 @@ from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.shrink.search import RUNS_PER_PROCESS
 from ..campaign.tally import summarize_runs
 from ..run.execution.execute import execute_spec
+from ..run.outcome import load_stored_run_outcome
 from ..run.planning.plan import Plan
 from ..run.stored import store
-from ..run.stored.outcome import load_stored_run_outcome
 from ..tools.translation.agreement import Comparison
 from ..tools.translation.recurrence import describe_other, does_recur
 from ..tools.translation.search import Translation, Translator

@@ -25,8 +25,8 @@ def command(runs: tuple[Path, ...], show: bool, markdown: bool = False) -> int:
     """Write report.html into each run directory and print its path.  [default: chaos-runs/latest]"""
     from ...reports.bug_report import write_bug_report
     from ...reports.html import write_report
+    from ..run.outcome import load_stored_run_outcome
     from ..run.reruns.setting_ablation import verify_stored_suspects
-    from ..run.stored.outcome import load_stored_run_outcome
 
     for asked in runs or (store.DEFAULT_ROOT / "latest",):
         folder = store.find_run_directory(asked).resolve()

@@ -30,10 +30,10 @@ from ..campaign.shrink.pytest_export import get_test_file_name, render_test_file
 from ..campaign.shrink.search import DEFAULT_MAX_RUNS, RUNS_PER_PROCESS, Search, ShrinkResult
 from ..histories.analysis.fault_intervals import find_fault_intervals
 from ..histories.analysis.timeline import build_fault_steps
-from ..run.execution.run_secrets import expand_environment_references
+from ..run.outcome import Outcome, load_stored_run_outcome
 from ..run.planning.plan import get_chaos_version, pin_former_defaults
+from ..run.secrets import expand_environment_references
 from ..run.stored import store
-from ..run.stored.outcome import Outcome, load_stored_run_outcome
 from ..run.stored.stored_code import format_code_notices
 from . import options
 from .progress import Progress

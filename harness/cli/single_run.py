@@ -10,10 +10,10 @@ from ...reports.hooks import try_write_report
 from ..api.spec import Spec
 from ..run.execution.early_end import EndsEarly
 from ..run.execution.execute import execute_and_check_planned_run
+from ..run.outcome import Outcome
 from ..run.planning.plan import Plan
 from ..run.reruns.failure_conditions import find_faults_required_for_failure
 from ..run.reruns.setting_ablation import test_suspected_settings
-from ..run.stored.outcome import Outcome
 from .progress import Progress
 
 

@@ -32,8 +32,8 @@ from ..campaign.shard import Shard
 from ..campaign.tally import Summary, summarize_runs
 from ..run.execution.early_end import EndsEarly, at_any_violation
 from ..run.execution.two_runs import execute_both_ways
+from ..run.outcome import Outcome
 from ..run.planning.plan import resolve_plan
-from ..run.stored.outcome import Outcome
 from ..tools.explore.steering import Steering, can_use_coverage_guided_search
 from . import options
 from .help_sections import SectionedCommand

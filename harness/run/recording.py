@@ -14,7 +14,7 @@ from ..api.scenarios import Execution
 from ..faults.failovers import Failovers
 from ..faults.pacing import Wait
 from ..faults.tolerance import ToleranceExceeded
-from .health.attempts import AttemptLog
+from .clients.attempts import AttemptLog
 
 EXITED = "exited"
 """The kind of event that is emitted when a node's program returns or raises without being killed by a

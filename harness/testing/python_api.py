@@ -30,10 +30,10 @@ from ..run.checking.check_history import check_history, find_checkers_for_model
 from ..run.checking.check_options import reject_unused_options
 from ..run.checking.check_settings import find_setting_declarations, validate_check_options
 from ..run.checking.verdict import RunResult
+from ..run.outcome import Outcome
 from ..run.planning.plan import resolve_plan
 from ..run.reruns.determinism import HASH_SEED
 from ..run.stored import store
-from ..run.stored.outcome import Outcome
 from ..tools.app.front_end import build_app_test
 from ..tools.app.options import split_app_options
 from .check_result import CheckResult, make_check_result

@@ -18,9 +18,9 @@ from ..campaign.engine import Engine
 from ..campaign.nearby_runs import NearbySearch
 from ..campaign.runs import RunLine
 from ..campaign.shrink.adapter_path import find_exported_adapter
+from ..run.outcome import load_stored_run_outcome
 from ..run.stored import store
 from ..run.stored.build_id import NOT_REPRODUCED, describe_other_build
-from ..run.stored.outcome import load_stored_run_outcome
 
 
 class NotReproducedWarning(UserWarning):

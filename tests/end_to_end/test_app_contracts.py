@@ -16,7 +16,7 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.campaign.definition import TestDefinition as Definition
 from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.execution.execute import execute_spec
-from chaos_harness.harness.run.stored.outcome import Outcome
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.tools.app.front_end import build_app_test
 
 pytestmark = pytest.mark.long

@@ -19,7 +19,7 @@ from chaos_harness.harness.campaign.engine import Engine
 from chaos_harness.harness.campaign.runs import Finding, sketch_run, summarize_run
 from chaos_harness.harness.faults.failovers import Failovers
 from chaos_harness.harness.run.checking import tested
-from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.reports import ci
 from chaos_harness.reports.account.suite import Closing, build_suite_account, build_test_account
 from chaos_harness.reports.ci_text import SuiteTable, format_ending

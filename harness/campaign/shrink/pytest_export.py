@@ -14,7 +14,7 @@ from ...api.registry import is_adapter_file_path
 from ...api.results import TimelineEntry
 from ...api.schedule import Fault
 from ...api.spec import Spec
-from ...run.execution.run_secrets import mask_secrets_in_spec
+from ...run.secrets import mask_secrets_in_spec
 from ...run.stored.build_id import hash_build
 from .adapter_path import relative_adapter_path
 from .failure_rate import FailureRate

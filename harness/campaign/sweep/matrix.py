@@ -22,9 +22,9 @@ from ...api.spec import DERIVED_FIELDS, Spec
 from ...api.standard_failures import StandardFailure
 from ...files.text import read_toml
 from ...files.toml_text import parse_toml
-from ...run.execution.run_secrets import mask_secrets_in_spec
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
 from ...run.planning.plan import resolve_plan
+from ...run.secrets import mask_secrets_in_spec
 from ..coverage import required_situations
 from ..definition import AtLeastOne, TestDefinition, apply_options_to_test, parse_test_options
 from ..expect import parse_expected_anomalies

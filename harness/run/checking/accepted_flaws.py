@@ -6,33 +6,13 @@ from collections.abc import Collection
 
 import msgspec
 
-from ...api.errors import UserError
 from ...api.failures import FLAW, is_accepted
 from ...api.results import Anomaly, ControlRun, Result, Verdict, combine_verdicts
-from ...api.spec import Spec
-from ...api.system import System
 from ...explain.flaws import RunControl
 from .verdict import RunResult
 
 NO_CONTROL = "no-valid-control"
 """The code of the problem that a run has only accepted flaws, but no valid run without them."""
-
-
-def validate_accepted_flaws(spec: Spec, system: System, *, simulated: bool) -> None:
-    """Raise `UserError` if the resolved `spec` accepts a flaw that it can never waive."""
-    for pattern in (each for each in spec.accept if each.startswith(f"{FLAW}:")):
-        option, releases = f"--accept {pattern}", system.releases
-        if releases is None:
-            raise UserError(f"{option}: chaos knows no flaws of system '{spec.system}': remove the option")
-        flaws = [each.name for each in releases.differences if each.kind == "flaw" and each.expect]
-        if not any(is_accepted(f"{FLAW}:{name}", [pattern]) for name in flaws):
-            raise UserError(f"{option}: no such flaw causes anomalies: choose from {', '.join(flaws)}")
-        if not simulated:
-            can_switch_off = releases.without in spec.config
-            instead = f"--set {releases.without}=NAME" if can_switch_off else "--expect 'may ANOMALY'"
-            raise UserError(
-                f"{option}: only a simulation can prove that a flaw caused an anomaly: use {instead} instead"
-            )
 
 
 def waive_flaws(result: RunResult, accepted: Collection[str], run_control: RunControl) -> None:

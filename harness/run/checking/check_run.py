@@ -32,9 +32,6 @@ from ...explain.needed_steps import add_needed_steps
 from ...explain.timeline import add_server_events
 from ...faults.overtaking import find_overtakings
 from ...faults.tolerance import blame_schedule
-from ..execution.run_secrets import (
-    mask_secrets_in_spec,
-)
 from ..planning.disk_images import (
     describe_strict_power_loss,
     describe_unflushed_setup,
@@ -43,6 +40,7 @@ from ..planning.nemesis_selection import list_requested_fault_kinds
 from ..planning.overtime import OVERTIME
 from ..planning.plan import Plan
 from ..recording import Recording
+from ..secrets import mask_secrets_in_spec
 from .accepted_flaws import waive_flaws
 from .hazards import list_hazards
 from .impact import measure_impact

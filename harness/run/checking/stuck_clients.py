@@ -11,7 +11,7 @@ from ...api.failures import Failure, identify_anomaly
 from ...api.history.history import History
 from ...api.results import Anomaly
 from ...api.text.masking import mask_secrets_in_text
-from ..health.attempts import OVERDUE_NS, Attempt, AttemptLog, Exchange
+from ..clients.attempts import OVERDUE_NS, Attempt, AttemptLog, Exchange
 from .overload import TIMED_ANOMALIES
 
 MAX_SHOWN = 3

@@ -13,14 +13,13 @@ from ...api.errors import make_unknown_name_error
 from ...api.fault_kind import fault_kinds
 from ...api.generators import is_unthrottled
 from ...api.history.history import History
-from ...api.history.ops import Operation
+from ...api.history.ops import AS_LEADER, Operation
 from ...api.logs import ReplicatedLog
 from ...api.scenarios import ScenarioResult
 from ...api.schedule import Fault
 from ...faults.failovers import Failovers
 from ...faults.overtaking import Overtaking
 from ...faults.pacing import Wait
-from ..execution.replica_reads import AS_LEADER
 from .fault_windows import effective_spans, get_fault_index_in_schedule
 from .slowdown import Slowdown
 

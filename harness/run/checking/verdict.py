@@ -33,6 +33,7 @@ from ...api.failures import (
 )
 from ...api.fault_kind import fault_kinds, get_fault_kind
 from ...api.history.history import History
+from ...api.history.ops import PHASE_ENDED
 from ...api.impact import Impact
 from ...api.injection.request_delay import ALL_REQUESTS, REQUEST_DELAY, RESPONSE_LOSS
 from ...api.results import (
@@ -56,7 +57,6 @@ from ...histories.normalize.booleans import separate_booleans
 from ...histories.normalize.conventions import normalize_history, reject_unknown_operations
 from ...histories.normalize.numbers_as_text import compares_strictly
 from ...histories.normalize.type_mismatches import check_read_types
-from ..execution.workers import PHASE_ENDED
 from ..recording import (
     ENDED_EARLY,
     HEAL_TIMEOUT,

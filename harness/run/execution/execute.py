@@ -47,22 +47,18 @@ from ..checking.tested import (
 )
 from ..checking.verdict import RunResult
 from ..health.exit_causes import ExitCauses
+from ..outcome import Outcome
 from ..planning.disk_images import (
     describe_unmodelled_operations,
 )
 from ..planning.episodes import episode_at
 from ..planning.plan import Plan, resolve_plan
 from ..recording import Interrupt, Problem, Recording, RunProgress
+from ..secrets import expand_environment_references, mask_secrets_in_event, unmasked_spec
 from ..stored import repro, store
 from ..stored.node_data import remove_node_data
-from ..stored.outcome import Outcome
 from .early_end import EndsEarly
 from .run_paths import expand_run_directory_placeholder
-from .run_secrets import (
-    expand_environment_references,
-    mask_secrets_in_event,
-    unmasked_spec,
-)
 from .runner import Runner
 from .shared_servers import lock_servers
 from .signals import handle_interrupts

@@ -12,6 +12,7 @@ from ...api.config.log_settings import VISIBILITY_DELAY
 from ...api.generators import BackOff, Draining, Generator
 from ...api.system import System
 from ...api.workload import Invocation, Test
+from ..planning.final_reads import CATCH_UP_TIMEOUT, FINAL_READS
 from . import replica_catch_up, replica_reads
 from .context import RunContext
 from .read_routing import ReadRouter
@@ -50,7 +51,7 @@ class FinalPhase:
         if finished and recovered and reads.succeeded and self._run.plan.workload.repeatable_final_reads:
             repeated = self._run.plan.workload.select_final_reads_to_repeat(reads.succeeded)
             await self._read_each_replica(repeated)
-        elif finished and recovered and self._test.config[replica_reads.SETTING.name] == "leaders":
+        elif finished and recovered and self._test.config[FINAL_READS.name] == "leaders":
             await self._reread_at_each_leader()
 
     def _avoid_followers(self, reads: Generator) -> Generator:
@@ -87,7 +88,7 @@ class FinalPhase:
     async def _read_each_replica(self, reads: Sequence[Invocation]) -> None:
         """Repeat the final reads at each replica, as the setting `final.reads` requests."""
         system = self._run.plan.system
-        where = self._test.config[replica_reads.SETTING.name]
+        where = self._test.config[FINAL_READS.name]
         as_leader = where == "leaders"
         nodes = system.list_read_replicas(self._cluster, self._test.config) or (
             system.list_electable_nodes(self._cluster) if as_leader else ()
@@ -150,7 +151,7 @@ class FinalPhase:
         """Wait for lagging replicas to return the same data as the others. The reads used for this
         comparison are not recorded in the history.
         """
-        deadline_ns = self._cluster.now_ns() + self._test.config[replica_catch_up.SETTING.name] * 1_000_000
+        deadline_ns = self._cluster.now_ns() + self._test.config[CATCH_UP_TIMEOUT.name] * 1_000_000
 
         def is_deadline_reached() -> bool:
             return bool(self._cluster.now_ns() >= deadline_ns)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Sequence
 
 from ...api.generators import Context, Generator, Wait
 from ...api.workload import Completion, Invocation, Test
+from ..clients.workers import Worker
 from .replica_reads import MAX_REJECTIONS
-from .workers import Worker
 
 
 class ReadRouter:

@@ -11,16 +11,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from ...api.settings import Scope
 from ...api.workload import Invocation
 from .replica_reads import RETRY_MS, ReplicaReads
-
-SETTING = Scope("harness")(
-    "final.catch.up.ms",
-    10_000,
-    "Maximum time to wait for lagging replicas to catch up before the data is read back from each replica",
-    minimum=0,
-)
 
 
 async def wait_for_replicas_to_agree(

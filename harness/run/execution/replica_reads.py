@@ -7,57 +7,20 @@ are therefore repeated at every node that serves reads, optionally after making 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
-from ...api.errors import UserError
 from ...api.generators import Context, Generator, Wait
-from ...api.history.ops import AS_LEADER as AS_LEADER
-from ...api.history.ops import FINAL_AT
-from ...api.settings import Scope
-from ...api.spec import Spec
-from ...api.system import System
-from ...api.workload import Completion, Invocation, Workload
+from ...api.history.ops import AS_LEADER, FINAL_AT
+from ...api.workload import Completion, Invocation
 
-SETTING = Scope("harness")(
-    "final.reads",
-    "replicas",
-    "Nodes from which the data is read back at the end of a run. once: each key at any node; replicas: "
-    "also at every node that serves reads; leaders: also at every node after making it the leader. "
-    "leaders is the default if time advances",
-    choices=("once", "replicas", "leaders"),
-)
 MAX_ATTEMPTS = 3
 """The number of times that a read is tried at one replica."""
 MAX_REJECTIONS = 20
 """A replica that fails this many reads without answering any does not serve reads."""
 RETRY_MS = 100.0
-
-
-def validate_final_reads_setting(
-    spec: Spec, system: System, workload: Workload, config: Mapping[str, Any]
-) -> None:
-    """Raise `UserError` if `final.reads=leaders` is set but this run cannot make each node the leader and
-    repeat the final reads there.
-    """
-    if config[SETTING.name] != "leaders":
-        return
-    option = f"--set {SETTING.name}=leaders"
-    if not system.can_move_leader:
-        raise UserError(
-            f"{option}: system '{spec.system}' cannot move leadership to a given node: remove the option, "
-            "or define lead(node) in a single-file adapter or move_leader in an adapter class"
-        )
-    if not (workload.repeatable_final_reads or workload.can_reread):
-        raise UserError(
-            f"{option}: workload '{spec.workload}' has no final reads that can be repeated: remove the option"
-        )
-    if spec.final != "all":
-        raise UserError(
-            f"{option} needs a fully healed cluster: remove either this option or --final {spec.final}"
-        )
 
 
 class SuccessRecorder:

@@ -13,7 +13,7 @@ from ...drivers.system import KAFKA
 from ..checking.overload import TIMED_ANOMALIES
 from ..checking.stuck_clients import find_stuck_clients
 from ..checking.verdict import RunResult
-from ..health.attempts import is_hang
+from ..clients.attempts import is_hang
 from ..recording import READS_SKIPPED, RECOVERY_TIMEOUT, Recording
 from .context import RunContext
 

@@ -17,8 +17,8 @@ from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.text.formatting import shorten_path
 from ..checking.verdict import RunResult
+from ..outcome import Outcome
 from ..stored import store
-from ..stored.outcome import Outcome
 
 _BEST_FIRST = (Verdict.VALID, Verdict.UNKNOWN, Verdict.INVALID)
 

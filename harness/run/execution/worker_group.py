@@ -11,10 +11,10 @@ from functools import partial
 from ...api.cluster import ClientFactory
 from ...api.generators import Generator
 from ...api.workload import Test
+from ..clients.burst_worker import BurstWorker
+from ..clients.workers import Worker
 from ..recording import CLIENT_ERROR
-from .burst_worker import BurstWorker
 from .context import TICK_S, RunContext
-from .workers import Worker
 
 TIMER_SLACK_MS = 20.0
 """How late a client may wake up on a real cluster and still make up for the operations that it missed."""

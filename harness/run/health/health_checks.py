@@ -22,19 +22,19 @@ from ...api.history.history import HistoryWriter
 from ...api.workload import Completion, Invocation, Test
 from ...deadlines import await_with_timeout, cancel_and_await_tasks
 from ...drivers.system import KAFKA, DrivenSystem
-from ..execution.workers import OPEN, Worker
+from ..clients.attempts import AttemptLog
+from ..clients.workers import OPEN, Worker
+from ..planning.harness_settings import STALL_TIMEOUT, STORAGE_CHECK_TIMEOUT
 from ..planning.high_load import HIGH_RATE
 from ..planning.plan import Plan
 from ..recording import EXITED, Recording
 from . import log_probe
-from .attempts import AttemptLog
 from .exit_causes import ExitCauses
 from .failing_keys import READ, WRITE, Probes
 from .fair_clock import SAMPLE_S, FairClock
 from .log_contract import LogContract
 from .stalls import RETRY_S, StallMonitor
-from .stalls import TIMEOUT as STALL_TIMEOUT
-from .storage_checks import CHECK_FAILED, TIMEOUT, StorageInspection
+from .storage_checks import CHECK_FAILED, StorageInspection
 from .stuck_drivers import find_stuck_drivers
 
 RunWorkers = Callable[[Generator, Callable[[], bool], int], Awaitable[object]]
@@ -317,7 +317,7 @@ class HealthChecks:
         self.stalls.faults.update()
         if (absent := self.stalls.faults.find_absent(cluster.members)) is None and plan.spec.final != "all":
             return
-        self._show_wait("the checks of the storage", config[TIMEOUT.name])
+        self._show_wait("the checks of the storage", config[STORAGE_CHECK_TIMEOUT.name])
         nodes = plan.system.list_read_replicas(cluster, config) or cluster.members
         nodes = [n for n in nodes if n in cluster.members and n not in (absent or ()) and cluster.running(n)]
         inspection = StorageInspection(

@@ -17,7 +17,7 @@ from ...api.failures import STALL, Failure
 from ...api.history.ops import Op
 from ...api.text.formatting import format_seconds
 from ...api.workload import Invocation, Test, fail
-from .attempts import AttemptLog
+from ..clients.attempts import AttemptLog
 from .failing_keys import READ, WRITE
 from .stalls import GROUPS, MAX_ERROR_LENGTH, MIN_TIMEOUTS
 

@@ -9,35 +9,26 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
 from ...api.cluster import Cluster
-from ...api.durations import derive_waits, get_failover_ms
+from ...api.durations import get_failover_ms
 from ...api.failures import STALL, Failure
 from ...api.history.ops import Op
 from ...api.permitted_anomalies import Strain
 from ...api.results import Blame
-from ...api.settings import Scope
 from ...api.text.formatting import format_seconds, join_names_as_english_list
 from ...api.workload import Completion, Invocation
 from ...drivers.pool import Host
-from ..execution.workers import OPEN
+from ..clients.workers import OPEN
+from ..planning.harness_settings import STALL_TIMEOUT
+from ..planning.plan import Plan
 from .failing_keys import READ, WRITE, FailingKeys, Key
 from .fair_clock import SAMPLE_S, FairClock
 from .fault_state import FaultState
 
-if TYPE_CHECKING:
-    from ..planning.plan import Plan
-
-TIMEOUT = Scope("harness")(
-    "stall.timeout.ms",
-    derive_waits()["stall.timeout.ms"],
-    "How long after a failover all reads or all writes may fail on a healthy majority. "
-    "Time spent waiting for a CPU does not count",
-    minimum=1,
-)
 GROUPS = (
     {OPEN: OPEN}
     | dict.fromkeys(("read", "get", "receive", "final-read", "final-get"), READ)
@@ -113,7 +104,7 @@ class StallMonitor:
         count = len(cluster.members)
         self.faults = FaultState(ops, plan.system, count, is_syncing=plan.system.is_syncing(config))
         failover_ms = plan.system.estimate_failover_ms(config) or get_failover_ms(config)
-        self.timeout_s: float = (config[TIMEOUT.name] + failover_ms) / 1000
+        self.timeout_s: float = (config[STALL_TIMEOUT.name] + failover_ms) / 1000
         self._simulated = plan.backend.simulated
         if self._simulated and any(plan.system.get_permitted_anomalies(config, Strain())):
             # Sweeps of unsafe settings expect the anomalies that define them, and not the outages

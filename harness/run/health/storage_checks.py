@@ -9,20 +9,14 @@ from typing import Any, TypeVar
 from ...api.cluster import Cluster
 from ...api.failures import DIVERGENCE, INCONSISTENT_STORAGE, Failure
 from ...api.features.storage_checks import ReplicaDigest, StorageChecks
-from ...api.settings import Scope
 from ...api.text.formatting import format_value
 from ...deadlines import await_with_timeout
 from ...files.first_error import name_message
-from ..execution import replica_catch_up
+from ..planning.final_reads import CATCH_UP_TIMEOUT
+from ..planning.harness_settings import STORAGE_CHECK_TIMEOUT
 
 T = TypeVar("T")
 
-TIMEOUT = Scope("harness")(
-    "storage.check.timeout.ms",
-    30_000,
-    "Timeout for a node's integrity check or digest, if the system offers one",
-    minimum=1,
-)
 CHECK_FAILED = "storage-check-failed"
 """The code of the problem that a check raised an exception, hung or was inconclusive."""
 POLL_S = 0.5
@@ -63,13 +57,13 @@ class StorageInspection:
             await self._compare_digests(nodes)
 
     async def _call(self, what: str, check: Callable[..., Awaitable[T]], node: str) -> T | None:
-        timeout_s = self._config[TIMEOUT.name] / 1000
+        timeout_s = self._config[STORAGE_CHECK_TIMEOUT.name] / 1000
         try:
             work = check(self._cluster, node, self._config)
             # A timer would change the run that a seed produces, even for a system without checks.
             return await (work if self._simulated else await_with_timeout(work, timeout_s, simulated=False))
         except TimeoutError:
-            why = f"did not finish within {timeout_s:g} s (--set {TIMEOUT.name})"
+            why = f"did not finish within {timeout_s:g} s (--set {STORAGE_CHECK_TIMEOUT.name})"
         except Exception as error:
             why = f"failed: {' '.join(str(error).split())[:MAX_ERROR_LENGTH] or type(error).__name__}"
         self.problems.append(f"the {what} of {node} {why}")
@@ -81,8 +75,8 @@ class StorageInspection:
         They prove a divergence only if none changes while replicas may catch up.
         """
         now = asyncio.get_running_loop().time
-        settle_s = self._config[replica_catch_up.SETTING.name] / 1000
-        deadline_s = now() + settle_s + self._config[TIMEOUT.name] / 1000
+        settle_s = self._config[CATCH_UP_TIMEOUT.name] / 1000
+        deadline_s = now() + settle_s + self._config[STORAGE_CHECK_TIMEOUT.name] / 1000
         previous: dict[str, ReplicaDigest] = {}
         changed_s = now()
         while True:

@@ -14,7 +14,7 @@ from ...api.spec import Spec
 from ...api.system import System
 from ...api.topology import Topology
 from ...api.workload import Workload
-from ..execution import replica_reads
+from .final_reads import FINAL_READS
 from .nemesis_selection import parse_nemesis_names
 
 
@@ -42,7 +42,7 @@ def choose_absence_defaults(spec: Spec, system: System, workload: Workload) -> M
         return {}
     is_repeatable = workload.repeatable_final_reads or workload.can_reread
     if system.can_move_leader and is_repeatable and spec.final == "all":
-        return {**system.frequent_checks, replica_reads.SETTING.name: "leaders"}
+        return {**system.frequent_checks, FINAL_READS.name: "leaders"}
     return system.frequent_checks
 
 

@@ -12,9 +12,8 @@ from ...drivers.system import SETTINGS as DRIVER_SETTINGS
 from ...explain import needed_steps
 from ...faults import ticks
 from ...nodes import server_options
-from ..execution import replica_catch_up, replica_reads
-from ..health import stalls, storage_checks
 from . import fault_frequency, high_load, overtime
+from .final_reads import CATCH_UP_TIMEOUT, FINAL_READS
 
 harness = Scope("harness")
 _WAITS_MS = derive_waits()
@@ -24,6 +23,19 @@ VIOLATION_WAIT = harness(
     "How long a real run of `chaos test` or `chaos explore` waits without progress after the workload, "
     "once a violation is proven (0: until the other timeouts)",
     minimum=0,
+)
+STALL_TIMEOUT = harness(
+    "stall.timeout.ms",
+    _WAITS_MS["stall.timeout.ms"],
+    "How long after a failover all reads or all writes may fail on a healthy majority. "
+    "Time spent waiting for a CPU does not count",
+    minimum=1,
+)
+STORAGE_CHECK_TIMEOUT = harness(
+    "storage.check.timeout.ms",
+    30_000,
+    "Timeout for a node's integrity check or digest, if the system offers one",
+    minimum=1,
 )
 
 SETTINGS: tuple[Setting, ...] = (
@@ -72,10 +84,10 @@ SETTINGS: tuple[Setting, ...] = (
     PROBE_INTERVAL,
     PROBE_KEYS,
     PROBE_GUARDS,
-    stalls.TIMEOUT,
-    storage_checks.TIMEOUT,
-    replica_reads.SETTING,
-    replica_catch_up.SETTING,
+    STALL_TIMEOUT,
+    STORAGE_CHECK_TIMEOUT,
+    FINAL_READS,
+    CATCH_UP_TIMEOUT,
     fault_frequency.SETTING,
     *nemesis_settings.SETTINGS,
     *expiry.SETTINGS,

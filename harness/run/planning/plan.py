@@ -37,15 +37,15 @@ from ...api.workload import RealDefaults, Workload
 from ...drivers.command import anchor_command
 from ...drivers.system import SETTINGS as DRIVER_SETTINGS
 from ...nodes.server_options import validate_server_options
-from ..checking.accepted_flaws import validate_accepted_flaws
-from ..execution.replica_reads import validate_final_reads_setting
-from ..execution.run_secrets import expand_environment_references
+from ..secrets import expand_environment_references
 from . import harness_settings
 from .absences import add_expiries, choose_absence_defaults
+from .accepted_flaws import validate_accepted_flaws
 from .clocks import enable_faketime_if_needed
 from .disk_images import enable_disk_images_if_needed
 from .drivers import Driver, attach_driver, check_workload, find_driver
 from .episodes import Episode, build_schedule_from_fault_groups
+from .final_reads import validate_final_reads_setting
 from .former_defaults import get_former_defaults
 from .high_load import choose_event_loop, validate_load_options
 from .late_requests import choose_late_request_defaults

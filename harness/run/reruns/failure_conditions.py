@@ -14,9 +14,9 @@ from ...api.probes import pin_schedule
 from ...api.schedule import Schedule
 from ...api.spec import Spec
 from ..execution.execute import execute_spec
+from ..outcome import Outcome
 from ..planning.plan import Plan
 from ..stored import store
-from ..stored.outcome import Outcome
 
 MAX_FAULTS_TO_ABLATE = 6
 """A run with more faults than this is only rerun without all of them, not without each one."""

@@ -20,9 +20,9 @@ from ...api.results import AblationResult, Anomaly, Verdict
 from ...api.text.versions import parse_series
 from ..checking.verdict import RunResult
 from ..execution.execute import repeat_with_settings
+from ..outcome import Outcome
 from ..planning.plan import Plan, get_chaos_version, resolve_plan
 from ..stored import store
-from ..stored.outcome import Outcome
 from ..stored.stored_code import describe_stored_code
 
 MAX_CONTROL_RUNS = 8

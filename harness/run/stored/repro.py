@@ -20,12 +20,12 @@ from ...api.spec import Field, Spec, list_user_settable_spec_fields
 from ...api.system import System
 from ...api.text.formatting import shorten_path
 from ...api.wire_protocol import PROTOCOL_SETTING
-from ..execution.run_secrets import mask_secrets_in_spec
 from ..planning.drivers import can_drive
 from ..planning.former_defaults import get_former_defaults
 from ..planning.high_load import CLIENT_PROCESSES
 from ..planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..planning.plan import Plan, get_pace, resolve_plan
+from ..secrets import mask_secrets_in_spec
 
 ALWAYS_SHOWN_FIELDS = frozenset({"workload", "nemesis", "seed"})
 """The spec fields that appear in the command even if they have their default value."""

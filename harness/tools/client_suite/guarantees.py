@@ -23,7 +23,7 @@ from ...api.results import Verdict
 from ...api.schedule import Condition, Fault, Schedule
 from ...api.spec import Spec
 from ...drivers.kafka import PRODUCER_SAFETY
-from ...run.stored.outcome import Outcome
+from ...run.outcome import Outcome
 
 Status = Literal["pass", "fail", "unknown", "unsupported"]
 Finding = tuple[Status, str]

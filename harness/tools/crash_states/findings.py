@@ -23,11 +23,11 @@ from ...api.text.masking import mask_registered_secrets
 from ...clusters.stored_secrets import MAX_BYTES
 from ...run.checking.check_run import check_and_explain
 from ...run.checking.signatures import select_disk_damage
+from ...run.outcome import Outcome
 from ...run.planning.plan import Plan
 from ...run.recording import Phases, Recording
 from ...run.stored import store
 from ...run.stored.crash_state import DIRECTORY, FILE, CrashState
-from ...run.stored.outcome import Outcome
 from .checking import extend_history
 from .reopening import Observation, Populate, run_with_reopener
 

@@ -19,10 +19,10 @@ from ...disk import operations as ops
 from ...disk.losses import classify_path
 from ...run.checking.signatures import has_accepted_anomaly, list_faults, select_disk_damage
 from ...run.execution.execute import execute_spec
+from ...run.outcome import Outcome
 from ...run.planning.plan import resolve_plan
 from ...run.recording import Interrupt, RunProgress
 from ...run.stored import store
-from ...run.stored.outcome import Outcome
 from ...run.stored.reproduction import Reproduction, write_reproduction
 from ..explore.reduction import minimize
 from ..explore.worker_process import report_progress

@@ -17,10 +17,10 @@ from ...api.workload import Invocation
 from ...disk import operations
 from ...disk.layer import LOG, read_summaries
 from ...run.checking.signatures import has_accepted_anomaly
+from ...run.outcome import Outcome
 from ...run.planning.overtime import OVERTIME
 from ...run.planning.plan import Plan, resolve_plan
 from ...run.stored.crash_state import Script
-from ...run.stored.outcome import Outcome
 
 WRITES = (40, 80, 80, 160, 640)
 """The numbers of writes before a recording's fault.

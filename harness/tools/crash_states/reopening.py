@@ -37,8 +37,8 @@ from ...drivers.process import log as driver_log
 from ...drivers.system import DrivenSystem
 from ...faults.conditions import wait_until
 from ...files.first_error import find_environmental_cause, find_first_error, name_message
-from ...run.execution.run_secrets import unmasked_spec
 from ...run.planning.plan import Plan
+from ...run.secrets import unmasked_spec
 from ...run.stored.crash_state import CrashState, Script
 from .scratch import create_scratch_directory
 

@@ -21,7 +21,7 @@ from ...api.text.formatting import shorten_path
 from ...api.text.masking import mask_secrets_in_text
 from ...campaign.runs import Finding
 from ...files.atomic_write import write_atomically
-from ...run.execution.run_secrets import mask_secrets_in_spec
+from ...run.secrets import mask_secrets_in_spec
 from .causes import abbreviate_names
 from .cells import CALM, Cell
 from .omissions import Draft, Entry, Omission, find_omission

@@ -18,9 +18,9 @@ from ...api.schedule import Fault
 from ...api.system import ClusterView, System
 from ...api.topology import Link, Topology
 from ...campaign.runs import Finding
+from ...run.outcome import load_stored_run_outcome
 from ...run.planning.plan import Plan
 from ...run.stored import store
-from ...run.stored.outcome import load_stored_run_outcome
 
 
 class Strike(msgspec.Struct, frozen=True, kw_only=True):

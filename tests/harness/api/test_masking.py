@@ -17,7 +17,7 @@ from chaos_harness.harness.adapters.single_file.masked_copy import mask_secrets_
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.text import masking
-from chaos_harness.harness.run.execution.run_secrets import expand_environment_references
+from chaos_harness.harness.run.secrets import expand_environment_references
 from tests.seeds import examples
 
 SECRET = "Zq7-planted"

@@ -15,7 +15,7 @@ from chaos_harness.harness.campaign.limits import Limit
 from chaos_harness.harness.campaign.runs import Finding, sketch_run, summarize_run
 from chaos_harness.harness.run.checking.signatures import ACCEPT_AS
 from chaos_harness.harness.run.checking.verdict import STILL_FAILING, Problem, RunResult
-from chaos_harness.harness.run.stored.outcome import Outcome
+from chaos_harness.harness.run.outcome import Outcome
 from tests.seeds import examples
 
 VALID, INVALID, UNKNOWN = Verdict.VALID, Verdict.INVALID, Verdict.UNKNOWN

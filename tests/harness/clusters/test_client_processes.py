@@ -18,7 +18,7 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.clusters.client_processes.messages import RaisedError
 from chaos_harness.harness.run.execution.execute import execute_spec
-from chaos_harness.harness.run.stored.outcome import Outcome
+from chaos_harness.harness.run.outcome import Outcome
 
 ADAPTER = '''
 """A dictionary in one server. Clients note their process ID, and misbehave as the setting `flaw` says."""

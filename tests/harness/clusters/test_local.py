@@ -22,7 +22,7 @@ from chaos_harness.harness.api.schedule import Condition, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.nodes.process_tree import read_process_state
 from chaos_harness.harness.run.execution.execute import execute_spec
-from chaos_harness.harness.run.stored.outcome import Outcome
+from chaos_harness.harness.run.outcome import Outcome
 
 pytestmark = [pytest.mark.real, pytest.mark.usefixtures("toy")]
 

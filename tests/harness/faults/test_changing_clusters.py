@@ -11,8 +11,8 @@ from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.harness.run.stored.outcome import Outcome
 
 pytestmark = pytest.mark.usefixtures("toy")
 

@@ -17,7 +17,7 @@ from chaos_harness.harness.api.generators import Generator, Once, Repeat
 from chaos_harness.harness.api.history.history import HistoryWriter, build_history
 from chaos_harness.harness.api.workload import Completion, Invocation, info, ok
 from chaos_harness.harness.clusters.client_tasks import TaskHost, create_client_loop
-from chaos_harness.harness.run.execution.burst_worker import BurstWorker
+from chaos_harness.harness.run.clients.burst_worker import BurstWorker
 
 
 class Scene:

@@ -9,13 +9,13 @@ from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.reruns import failure_conditions
 from chaos_harness.harness.run.reruns.failure_conditions import (
     AblationResult,
     find_faults_required_for_failure,
 )
-from chaos_harness.harness.run.stored.outcome import Outcome
 from chaos_harness.reports.needs import describe_needed_faults
 
 KILLS = tuple(

@@ -18,8 +18,8 @@ from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.campaign.tally import Summary
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.health import fair_clock
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.stored import store
-from chaos_harness.harness.run.stored.outcome import Outcome
 from tests.checkers.test_stuck_at_the_end import hang
 
 

@@ -17,8 +17,8 @@ from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.harness.run.stored.outcome import Outcome
 from chaos_harness.reports.tested import describe_faults_reads_and_load
 from chaos_harness.systems.quorum.system import QuorumSystem
 

@@ -14,10 +14,10 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.verdict import Problem, RunResult
 from chaos_harness.harness.run.execution import execute
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.outcome import Outcome, load_stored_run_outcome
 from chaos_harness.harness.run.planning.plan import Plan, resolve_plan
 from chaos_harness.harness.run.reruns import setting_ablation
 from chaos_harness.harness.run.stored import store
-from chaos_harness.harness.run.stored.outcome import Outcome, load_stored_run_outcome
 from chaos_harness.reports.blame import describe_blame
 
 pytestmark = pytest.mark.usefixtures("toy")

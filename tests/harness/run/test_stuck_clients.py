@@ -14,7 +14,7 @@ from chaos_harness.harness.api.workload import Invocation, fail, info, ok
 from chaos_harness.harness.client_log import CURRENT_HOST
 from chaos_harness.harness.run.checking.failure_results import to_anomaly
 from chaos_harness.harness.run.checking.stuck_clients import MAX_LENGTH, find_stuck_clients
-from chaos_harness.harness.run.health.attempts import MAX_ATTEMPTS, MAX_EXCHANGES, AttemptLog
+from chaos_harness.harness.run.clients.attempts import MAX_ATTEMPTS, MAX_EXCHANGES, AttemptLog
 from chaos_harness.reports.stalls import format_stall_evidence
 
 SECOND = 10**9

@@ -12,7 +12,7 @@ import msgspec
 from ....api.failures import SIGNATURE
 from ....api.results import Verdict
 from ....api.scenarios import SCENARIOS_KEY, ScenarioResult
-from ....run.stored.outcome import Outcome
+from ....run.outcome import Outcome
 from .. import settings
 from ..antithesis.results import RunProperties, read_properties
 from ..scenarios import Scenario

@@ -27,8 +27,8 @@ from chaos_harness.harness.clusters.docker.cluster import DockerCluster
 from chaos_harness.harness.clusters.docker.leftovers import find_leftovers
 from chaos_harness.harness.clusters.run_id import is_run_active
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.harness.run.stored.outcome import Outcome
 
 pytestmark = [pytest.mark.real, pytest.mark.heavy, pytest.mark.usefixtures("toy", "engine")]
 

@@ -12,7 +12,7 @@ from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.engine import run_spec_with_each_seed
 from chaos_harness.harness.run.execution.execute import execute_spec
-from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.reports.run_directory import read_run_directory
 
 

@@ -13,8 +13,8 @@ from chaos_harness.harness.api.history.history import HistoryWriter
 from chaos_harness.harness.api.scenarios import assign_anomalies_to_scenarios
 from chaos_harness.harness.run.checking.tested import Tested
 from chaos_harness.harness.run.checking.verdict import compute_verdict
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.recording import Problem
-from chaos_harness.harness.run.stored.outcome import Outcome
 from chaos_harness.harness.tools.compose import request
 from chaos_harness.harness.tools.compose.checklist import execution, runs
 from chaos_harness.harness.tools.compose.checklist.journal import Journal

@@ -12,8 +12,8 @@ from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.injection.disk_faults import matches_path
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.signatures import list_signatures
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.run.stored.crash_state import read_crash_state
-from chaos_harness.harness.run.stored.outcome import load_stored_run_outcome
 from chaos_harness.harness.tools.crash_states import jobs, recordings, reopening, sampling
 from chaos_harness.harness.tools.crash_states.checking import StateChecker
 from chaos_harness.harness.tools.crash_states.results import NOT_REDUCED

@@ -16,8 +16,8 @@ from chaos_harness.harness.faults.actions import list_actions
 from chaos_harness.harness.faults.moves import Move
 from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
-from chaos_harness.harness.run.stored.outcome import Outcome
 from chaos_harness.harness.tools.explore.branching import branch, moves, outdated
 from chaos_harness.harness.tools.explore.branching.findings import Findings
 from chaos_harness.harness.tools.explore.branching.jobs import Branch, Checkpoint, Job

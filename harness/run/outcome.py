@@ -7,10 +7,10 @@ from pathlib import Path
 
 import msgspec
 
-from ...api.history.history import History
-from ...api.spec import Spec
-from ..checking.verdict import RunResult
-from . import store
+from ..api.history.history import History
+from ..api.spec import Spec
+from .checking.verdict import RunResult
+from .stored import store
 
 
 class Outcome(msgspec.Struct, frozen=True):

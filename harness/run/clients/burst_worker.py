@@ -10,8 +10,9 @@ import asyncio
 from typing import Any
 
 from ...api.generators import Context, Generator, Wait
+from ...api.history.ops import PHASE_ENDED
 from ...api.workload import Client, Completion, Invocation, info
-from .workers import AGAIN, PHASE_ENDED, NextStep, Worker, mark_exception_as_retrieved
+from .workers import AGAIN, NextStep, Worker, mark_exception_as_retrieved
 
 
 class _Burst:

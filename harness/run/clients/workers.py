@@ -23,8 +23,7 @@ from ...api.cluster import ClientFactory, ClientHost
 from ...api.errors import PROGRAMMING_ERRORS, UserError, find_user_line_in_traceback
 from ...api.generators import Context, Generator, Wait
 from ...api.history.history import HistoryWriter
-from ...api.history.ops import FINAL_AT, TIMEOUT
-from ...api.history.ops import PHASE_ENDED as PHASE_ENDED
+from ...api.history.ops import FINAL_AT, PHASE_ENDED, TIMEOUT
 from ...api.workload import Abandonable, Client, Completion, Invocation, Test, Workload, fail, info
 from ...faults.conditions import wait_until
 from ...faults.injector import ProblemCallback

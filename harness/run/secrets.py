@@ -13,12 +13,12 @@ from typing import Any
 
 import msgspec
 
-from ...api.errors import UserError
-from ...api.node import NodeEvent
-from ...api.spec import Spec
-from ...api.system import System
-from ...api.text import masking
-from ...nodes.undo_watchdog import UndoWatchdog
+from ..api.errors import UserError
+from ..api.node import NodeEvent
+from ..api.spec import Spec
+from ..api.system import System
+from ..api.text import masking
+from ..nodes.undo_watchdog import UndoWatchdog
 
 BYTES_PER_READ = 1 << 20
 
