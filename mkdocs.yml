@@ -24,8 +24,10 @@ validation:
   anchors: warn
 
 # These pages are for people who extend or change chaos. CONTRIBUTING.md links to them.
+# The bug reports in examples/ have their own index.
 not_in_nav: |
   /developers/
+  /examples/
   /ARCHITECTURE.md
   /CHANGELOG.md
   /CONTRIBUTING.md

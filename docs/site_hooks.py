@@ -1,7 +1,7 @@
 """MkDocs hooks that adapt the repository's Markdown files to the website.
 
 The pages are written to be read in the repository, so they may link to files outside `docs/`. These hooks add
-the top-level pages to the site and rewrite the links to match.
+the top-level pages and the bug reports to the site, and rewrite the links to match.
 """
 
 from __future__ import annotations
@@ -15,12 +15,14 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
 ROOT = Path(__file__).parents[1]
-TOP_LEVEL_PAGES = (
+BUG_INDEX = ROOT / "docs/reference/bug-reports.md"
+OUTSIDE_PAGES = (
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "CONTRIBUTING.md",
     "SECURITY.md",
     "benchmarks/RESULTS.md",
+    *re.findall(r"\]\(\.\./\.\./(examples/\S+\.md)\)", BUG_INDEX.read_text()),
 )
 RELATIVE_LINK = re.compile(r"\[(?P<text>[^\[\]]*)\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)]*)?\)")
 README_TABLE = re.compile(r"^.*\(\.\./README\.md#other-tools\).*$", re.MULTILINE)
@@ -28,7 +30,7 @@ README_TABLE = re.compile(r"^.*\(\.\./README\.md#other-tools\).*$", re.MULTILINE
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Add the pages that are outside `docs/`."""
-    for name in TOP_LEVEL_PAGES:
+    for name in OUTSIDE_PAGES:
         files.append(File.generated(config, name, abs_src_path=str(ROOT / name)))
     return files
 
@@ -49,11 +51,11 @@ def _read_readme_table() -> str:
 
 def _rewrite_link(link: re.Match[str], page: str) -> str:
     """Point a link at the target's location on the site. A link to a source file becomes plain text."""
-    source = page if page in TOP_LEVEL_PAGES else f"docs/{page}"
+    source = page if page in OUTSIDE_PAGES else f"docs/{page}"
     target = posixpath.normpath(posixpath.join(posixpath.dirname(source), link["path"]))
     if not (ROOT / target).exists():
         return link[0]  # MkDocs reports the broken link
-    if target not in TOP_LEVEL_PAGES and not target.startswith("docs/"):
+    if target not in OUTSIDE_PAGES and not target.startswith("docs/"):
         return link["text"]
     path = posixpath.relpath(target.removeprefix("docs/"), posixpath.dirname(page) or ".")
     return f"[{link['text']}]({path}{link['anchor'] or ''})"

@@ -621,13 +621,22 @@ def _make_bug_row(bug: PublishedBug) -> tuple[str, ...]:
     measured = bug.measured
     return (
         f"`chaos bugs --reproduce {bug.name}`" + (" †" if bug.directed else ""),
-        f"{bug.software}: [{bug.title}]({bug.source})",
+        f"{bug.software}: [{bug.title}]({_locate_report(bug)})",
         bug.affected.label,
         bug.control.label,
         f"{measured.found} of {measured.runs}" if measured else "not measured",
         f"{measured.seconds} s" if measured else "",
         bug.match,
     )
+
+
+def _locate_report(bug: PublishedBug) -> str:
+    """Return the address of a bug's report. The source of one of our own is only its entry in the index."""
+    if not bug.has_own_report:
+        return bug.source
+    index, _, anchor = bug.source.partition("#")
+    [path] = re.findall(rf'<a id="{anchor}"></a>.*\((.+)\)', Path(__file__).with_name(index).read_text())
+    return str(path)
 
 
 def _render_hazards(name: str) -> str:

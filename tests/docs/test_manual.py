@@ -121,8 +121,9 @@ def resolves(reference: str) -> bool:
     path, _, anchor = reference.partition("#")
     if not (ROOT / path).is_file():
         return False
-    headings = re.findall(r"^#+ (.+)", (ROOT / path).read_text(), flags=re.MULTILINE)
-    return not anchor or anchor in {slugify(heading, "-") for heading in headings}
+    page = (ROOT / path).read_text()
+    headings = {slugify(heading, "-") for heading in re.findall(r"^#+ (.+)", page, flags=re.MULTILINE)}
+    return not anchor or anchor in headings or f'<a id="{anchor}">' in page
 
 
 @pytest.mark.long
@@ -147,7 +148,7 @@ def test_reports_of_found_bugs_resolve():
 def test_each_found_bug_has_a_command():
     page = (ROOT / "docs/reference/bugs-found.md").read_text()
     section = page.partition("\n## No earlier report found\n")[2].partition("\n## Found without")[0]
-    listed = [row.split("`")[1] for row in section.splitlines() if row[:1] == "|" and "reports.md#" in row]
+    listed = [row.split("`")[1] for row in section.splitlines() if row[:1] == "|" and "/examples/" in row]
     scripted = runpy.run_path(str(ROOT / "examples/drivers/embedded/reproduce.py"))["BUGS"]
     expected = [
         *(f"chaos bugs --reproduce {bug.name}" for bug in load_track_record().bugs if bug.has_own_report),

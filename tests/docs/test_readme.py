@@ -58,9 +58,9 @@ def test_every_block_is_tested():
 
 def test_adapter_and_its_command_are_those_of_the_bug_report():
     [command] = [each for each in SESSIONS if "klite.toml" in each]
-    reports = (ROOT / "docs/reference/bug-reports.md").read_text()
-    assert ADAPTER in reports
-    assert f"`{command}`" in reports
+    report = (ROOT / "examples/server-bugs/klite-commits-an-abandoned-transaction.md").read_text()
+    assert ADAPTER in report
+    assert f"`{command}`" in report
 
 
 def test_the_screenshot_shows_the_run_above_it():

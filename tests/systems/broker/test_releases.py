@@ -6,7 +6,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from markdown.extensions.toc import slugify
 
 from chaos_harness.harness.api.anomalies import Cause, get_anomaly_descriptions
 from chaos_harness.harness.api.bugs.releases import includes_anomaly
@@ -20,10 +19,7 @@ from tests.command_line import invoke
 
 ROOT = Path(__file__).parents[3]
 SOURCE = "".join(path.read_text() for path in (ROOT / "systems").rglob("*.py"))
-REPORTS = [
-    slugify(title, "-")
-    for title in re.findall("^#+ (.+)", (ROOT / "docs/reference/bug-reports.md").read_text(), re.MULTILINE)
-]
+REPORTS = re.findall('<a id="(.+?)">', (ROOT / "docs/reference/bug-reports.md").read_text())
 DIFFERENCES = {each.name: each for each in RELEASES.differences}
 WORKLOADS = (
     "compacted-kv", "eos", "fanout", "group", "hot-key", "keyed-order", "offsets", "produce", "queue",
