@@ -75,8 +75,10 @@ class RoleReader:
             # A passing error, such as BUSY, must not make a replica look like a node without a role.
             if command in self._supported and not str(error).startswith("ERR "):
                 raise
-            if re.search("(unknown|unsupported) command", str(error), re.IGNORECASE):
+            if re.search("(unknown|unsupported) command|command not supported", str(error), re.IGNORECASE):
                 self._unknown.add(command)
+            # Some servers close the connection after an error, which would fail the next command.
+            await connection.close()
             return None
         except OSError:
             # Some servers ignore an unknown command, or close the connection.

@@ -192,6 +192,27 @@ def test_node_leads_only_if_it_accepts_writes(claim, reply, role):
     assert asyncio.run(play({"ROLE": claim, "SET": reply}, act))[0] == role
 
 
+def test_role_is_read_from_a_server_that_hangs_up_after_each_error():
+    async def serve(reader, writer):
+        parser = hiredis.Reader(encoding="utf-8")
+        while data := await reader.read(1000):
+            parser.feed(data)
+            if parser.gets()[0] not in ("PING", "GET", "SET"):
+                writer.write(b"-ERR no\r\n")
+                await asyncio.sleep(0.01)
+                break
+            writer.write(b"+OK\r\n")
+        writer.close()
+
+    async def read_role():
+        config = {setting.name: setting.default for setting in RedisProtocol.settings}
+        async with await asyncio.start_server(serve, "127.0.0.1") as server:
+            address = Address(*server.sockets[0].getsockname())
+            return await RedisProtocol().read_role(address, config | {"redis.timeout.ms": 30_000})
+
+    assert asyncio.run(read_role()) == "primary"
+
+
 def test_read_at_any_node_asks_for_its_own_copy_before_it_follows_a_redirect():
     outcome = call({"GET": "-MOVED 0 b:1"}, "get", "k", settings={"redis.reads": "any"})
     assert outcome == ((1, None), "GET READONLY GET", "GET")
