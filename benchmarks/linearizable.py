@@ -30,7 +30,7 @@ def measure_check(path: Path) -> dict[str, Any]:
     """Read and check one history in this process, and return the measurements."""
     from chaos_harness.checkers.linearizable.checker import LinearizableChecker
     from chaos_harness.harness.api.checker import CheckContext
-    from chaos_harness.harness.api.history.columns import read_history_file_as_columns
+    from chaos_harness.harness.api.history.columnar_history import read_history_file_as_columns
 
     begun = time.process_time()
     history = read_history_file_as_columns(path)

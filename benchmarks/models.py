@@ -36,7 +36,7 @@ def measure_checks(model: str, paths: list[Path]) -> dict[str, Any]:
     """Check each history once in this process."""
     from chaos_harness.checkers.linearizable.checker import LinearizableChecker
     from chaos_harness.harness.api.checker import CheckContext
-    from chaos_harness.harness.api.history.columns import read_history_file_as_columns
+    from chaos_harness.harness.api.history.columnar_history import read_history_file_as_columns
 
     context = CheckContext(config={"linearizable.model": model})
     with tempfile.TemporaryDirectory() as folder:  # keeps lazy imports out of the measurement

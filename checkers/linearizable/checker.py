@@ -29,15 +29,8 @@ from ...harness.api.checker import CUSTOM_MODEL, CheckContext, Checker
 from ...harness.api.diagnosis.blame import assign_blame_to_anomalies
 from ...harness.api.errors import UserError
 from ...harness.api.failures import MAY_BE_LOSS, REREAD_OUTDATED, WITHOUT_FAULT
-from ...harness.api.history.columns import (
-    FAIL,
-    INFO,
-    OK,
-    Columns,
-    InternTable,
-    Ints,
-    read_history_file_as_columns,
-)
+from ...harness.api.history.columnar_history import read_history_file_as_columns
+from ...harness.api.history.columns import FAIL, INFO, OK, Columns, InternTable, Ints
 from ...harness.api.history.history import History
 from ...harness.api.history.integers import sort_and_deduplicate
 from ...harness.api.history.pairs import is_pair, make_hashable

@@ -18,10 +18,10 @@ import numpy as np
 from ...harness import native
 from ...harness.api.checker import CheckContext
 from ...harness.api.errors import UserError
+from ...harness.api.history.columnar_history import ColumnarHistory
 from ...harness.api.history.columns import (
     INFO,
     OK,
-    ColumnarHistory,
     InternTable,
     columns_from_events,
     has_key_mismatch,

@@ -12,12 +12,11 @@ import asyncio
 import random
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
 import msgspec
 
-if TYPE_CHECKING:
-    from .workload import Completion, Invocation
+from .invocations import Completion, Invocation
 
 UNTHROTTLED: Final = 1e12
 """The rate that `--rate max` stands for. It is finite, so that JSON can store it."""

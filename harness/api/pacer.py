@@ -2,40 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
 
-import msgspec
-
-from .failures import Failure
-from .history.ops import Op
-from .node import NodeEvent
 from .scenarios import Execution
-from .schedule import Schedule
-from .system import System
-
-if TYPE_CHECKING:
-    from .workload import Test
-
-
-class PacedRun(msgspec.Struct, frozen=True, kw_only=True):
-    """The parts of a run that a pacer works with. `ops` and `events` grow while the run proceeds."""
-
-    test: Test
-    system: System
-    schedule: Schedule
-    injector: Any
-    """The run's `Injector`. The pacer calls `begin` and `end` for the faults that belong to scenarios."""
-    ops: Sequence[Op]
-    events: Sequence[NodeEvent]
-    failures: list[Failure]
-    """The failures that the run stores. The pacer may add to them."""
-    deadline_ns: int
-    """The time limit of the main phase."""
-    report: Callable[[str, str], None]
-    """Records the description and the code of a problem that prevents the verdict `valid`."""
-    accepted: Sequence[str] = ()
-    """The signatures of the failures that the user accepts."""
 
 
 class RunPacer:

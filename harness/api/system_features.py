@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from .bugs.hazards import HazardTable
 from .cluster import Cluster, Evidence
+from .config.load_defaults import RealDefaults
 from .config.stated_guarantee import Terms
 from .durations import Pace
 from .expiry import Expiry
@@ -40,7 +41,6 @@ if TYPE_CHECKING:
     from .schedule import Schedule
     from .spec import Spec
     from .text.versions import Version
-    from .workload import RealDefaults
 
 Change = Literal["join", "leave", "replace", "promote", "hand-over"]
 RECOVER_AFTER = Scope("harness")(

@@ -15,67 +15,28 @@ import msgspec
 
 from .checker import CheckContext
 from .cluster import Cluster
+from .config.load_defaults import RealDefaults as RealDefaults
 from .expiry import Party
+from .failures import Failure
 from .features.variations import Variation
 from .generators import Generator
 from .history.history import History
+from .history.ops import Op
 from .impact import Measure
-from .pacer import PacedRun, RunPacer
+from .invocations import Completion as Completion
+from .invocations import Invocation as Invocation
+from .invocations import fail as fail
+from .invocations import info as info
+from .invocations import ok as ok
+from .node import NodeEvent
+from .pacer import RunPacer
 from .permitted_anomalies import Cost, Strain
 from .results import Result
 from .scenarios import Execution, ScenarioResult
+from .schedule import Schedule
 from .settings import Setting, Value
 from .system import System
 from .topology import Topology
-
-
-class Invocation(msgspec.Struct, frozen=True, kw_only=True):
-    """An operation that a generator asks a client process to perform."""
-
-    f: str
-    key: Any = None
-    value: Any = None
-    extra: dict[str, Any] = msgspec.field(default_factory=dict)
-    timeout_ms: int | None = None
-    """Time after which the operation is recorded as `info` and the process is retired. None means
-    `op.timeout.ms`.
-    """
-
-
-class Completion(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of an invocation.
-
-    Set `retire` to end the process even though the outcome is known, for example if the client is fenced or
-    broken. A new client process then replaces the retired process.
-    """
-
-    type: str
-    value: Any = None
-    error: Any = None
-    extra: dict[str, Any] = msgspec.field(default_factory=dict)
-    retire: bool = False
-
-
-def ok(value: Any = None, *, retire: bool = False, **extra: Any) -> Completion:
-    """Return the completion of a successful operation with result `value`. `extra` fields are stored in
-    the history.
-    """
-    return Completion(type="ok", value=value, extra=extra, retire=retire)
-
-
-def fail(error: str, *, value: Any = None, retire: bool = False, **extra: Any) -> Completion:
-    """Return the completion of a failed operation.
-
-    Use `fail` only if the operation definitely had no effect.
-    """
-    return Completion(type="fail", value=value, error=error, extra=extra, retire=retire)
-
-
-def info(error: str, *, value: Any = None, **extra: Any) -> Completion:
-    """Return the completion of an operation with an unknown outcome. After an `info` outcome, the client
-    process performs no more operations.
-    """
-    return Completion(type="info", value=value, error=error, extra=extra, retire=True)
 
 
 class Client(Protocol):
@@ -138,14 +99,24 @@ class Test(msgspec.Struct, frozen=True):
     """True if the run's anomalies get signatures, with which a user can accept some kinds of them."""
 
 
-class RealDefaults(msgspec.Struct, frozen=True, kw_only=True):
-    """The defaults of a workload on real servers, where its simulation defaults cause too little contention.
-    0 keeps `default_rate` or `default_concurrency`.
-    """
+class PacedRun(msgspec.Struct, frozen=True, kw_only=True):
+    """The parts of a run that a pacer works with. `ops` and `events` grow while the run proceeds."""
 
-    rate: float = 0.0
-    concurrency: int = 0
-    settings: Mapping[str, Value] = {}
+    test: Test
+    system: System
+    schedule: Schedule
+    injector: Any
+    """The run's `Injector`. The pacer calls `begin` and `end` for the faults that belong to scenarios."""
+    ops: Sequence[Op]
+    events: Sequence[NodeEvent]
+    failures: list[Failure]
+    """The failures that the run stores. The pacer may add to them."""
+    deadline_ns: int
+    """The time limit of the main phase."""
+    report: Callable[[str, str], None]
+    """Records the description and the code of a problem that prevents the verdict `valid`."""
+    accepted: Sequence[str] = ()
+    """The signatures of the failures that the user accepts."""
 
 
 class Workload(ABC):

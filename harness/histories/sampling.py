@@ -19,7 +19,8 @@ import msgspec
 import numpy as np
 
 from ..api.errors import UserError
-from ..api.history.columns import OK, ColumnarHistory, Columns, Ints
+from ..api.history.columnar_history import ColumnarHistory
+from ..api.history.columns import OK, Columns, Ints
 from ..api.history.file_history import FileHistory
 from ..api.history.history import FIELDS, History
 from ..api.history.limits import MAX_LINE_BYTES, check_value_limits

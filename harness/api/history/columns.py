@@ -8,24 +8,16 @@ order, so two events with the same timestamp are still ordered.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from functools import cached_property
-from pathlib import Path
-from typing import Any, BinaryIO, Final, Protocol
+from typing import Any, Final, Protocol
 
-import msgspec
 import numpy as np
 
-from ..errors import UserError
-from .file_history import FileHistory
-from .history import History, is_truncated_line, read_history
 from .integers import Ints as Ints
 from .integers import stable_argsort
-from .limits import MAX_LINE_BYTES, check_line_length
 from .ops import NEMESIS, Op, OpType, Process
 from .pairs import make_hashable as make_hashable
-from .strict_lines import make_strict_json_line_decoder, reject_ok_with_error
 
 OPEN: Final = 2**40
 """The `end` of an operation that may take effect at any later time. It is greater than every event
@@ -35,7 +27,6 @@ OK, FAIL, INFO = 1, 2, 3
 _INVOKE = 0
 _OUTCOMES: Final = ("", "ok", "fail", "info")
 _TYPES: Final = {"invoke": _INVOKE, "ok": OK, "fail": FAIL, "info": INFO}
-_CHUNK: Final = 1 << 24
 _PLAIN: Final = frozenset({int, str, float, type(None)})
 """Types that are hashable as they are, and that never compare equal to a value that histories treat as
 different.
@@ -92,58 +83,11 @@ class Event(Protocol):
     def value(self) -> Any: ...
 
 
-class _Line(msgspec.Struct, gc=False, frozen=True):
-    index: int
-    time: int
-    process: Process
-    type: OpType
-    f: str
-    key: Any = None
-    value: Any = None
-
-
-def convert_history_to_columns(history: History) -> Columns:
+def convert_history_to_columns(history: Iterable[Op]) -> Columns:
     """Convert an in-memory history to columns."""
-    events = _ColumnBuilder()
-    events.add(history.ops)
+    events = ColumnBuilder()
+    events.add(list(history))
     return events.build_columns()
-
-
-class ColumnarHistory(FileHistory):
-    """A history that was loaded from a file into parallel NumPy arrays (columns) instead of one object per
-    event.
-    """
-
-    def __init__(
-        self,
-        path: Path,
-        columns: Columns,
-        faults: list[Op],
-        end_ns: int,
-        warnings: Sequence[str],
-        lines: tuple[Ints, Ints] | None = None,
-    ) -> None:
-        super().__init__(path, faults, end_ns, warnings, lines=lines)
-        self._columns = columns
-
-    def get_contacted_nodes(self, events: Collection[int]) -> dict[int, str]:
-        if self._lines is None:
-            return super().get_contacted_nodes(events)
-        return self._get_nodes_of_completions(
-            events, self._columns.invoke_index, self._columns.complete_index
-        )
-
-    @cached_property
-    def columns(self) -> Columns:
-        return self._columns
-
-    @property
-    def has_values(self) -> bool:
-        return any(value not in (None, "") for value in self._columns.values)
-
-    @cached_property
-    def outcome_counts(self) -> Counter[tuple[str, str]]:
-        return count_outcomes_by_name(self._columns.f, self._columns.outcome, self._columns.fs)
 
 
 def count_outcomes_by_name(f: Ints, outcome: Ints, fs: Sequence[str]) -> Counter[tuple[str, str]]:
@@ -153,60 +97,6 @@ def count_outcomes_by_name(f: Ints, outcome: Ints, fs: Sequence[str]) -> Counter
     for kind in np.flatnonzero(counts).tolist():
         found[fs[kind // 4], _OUTCOMES[kind % 4]] += int(counts[kind])
     return found
-
-
-def read_history_file_as_columns(path: Path, skippable: Collection[str] | None = None) -> History:
-    """Read a `history.jsonl` file in chunks, so that memory use depends on the number of operations and not
-    on the file size.
-
-    A truncated last line produces a warning. Any other problem raises `UserError` with the file and line. If
-    the file has a field that `skippable` rules out, all events are returned with their fields.
-    """
-    events = _ColumnBuilder()
-    decoder = make_strict_json_line_decoder(_Line, skippable)
-    count, warnings = 0, []
-    try:
-        with path.open("rb") as file:
-            for lines, complete in _read_line_chunks(file):
-                # Only the first line can be longer than a chunk.
-                check_line_length(path, count + 1, lines.find(b"\n") if complete else len(lines))
-                if complete or not is_truncated_line(lines):
-                    decoded = decoder.decode_lines(lines)
-                    reject_ok_with_error(() if skippable is None else decoded)
-                    events.add(decoded)
-                    del decoded
-                    count += lines.count(b"\n")
-                else:
-                    warnings.append(f"line {count + 1} is torn ({len(lines)} bytes) and was left out")
-        columns = events.build_columns()
-        events.validate_event_order(same_keys=skippable is not None)
-    except OSError as error:
-        raise UserError(f"{path}: {error.strerror}") from None
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, _InvalidEventOrder):
-        # Fall back to the line-by-line reader, which reports the exact line and problem.
-        return read_history(path)
-    return ColumnarHistory(path, columns, events.faults, events.end_ns, warnings)
-
-
-def _read_line_chunks(file: BinaryIO) -> Iterator[tuple[bytes, bool]]:
-    """Read the file in chunks of complete lines, yielding `(chunk, True)` for each. Finally yield
-    `(remainder, False)` for the bytes after the last newline.
-    """
-    rest = b""
-    while piece := file.read(_CHUNK):
-        cut = piece.rfind(b"\n") + 1
-        if cut:
-            yield rest + piece[:cut], True
-            rest = piece[cut:]
-        else:
-            rest += piece
-            if len(rest) > MAX_LINE_BYTES:
-                break
-    yield rest, False
-
-
-class _InvalidEventOrder(Exception):
-    """Raised if the events violate the ordering rules of a history."""
 
 
 class InternTable:
@@ -253,7 +143,7 @@ class _Codes(dict[Any, int]):
         return code
 
 
-class _ColumnBuilder:
+class ColumnBuilder:
     """A builder that collects events and pairs invocations with completions."""
 
     def __init__(self) -> None:
@@ -308,19 +198,18 @@ class _ColumnBuilder:
             values=tuple(self._values.things),
         )
 
-    def validate_event_order(self, same_keys: bool) -> None:
-        """Raise `_InvalidEventOrder` if the events are not in a valid order for a history. With
-        `same_keys`, also raise it if a completion's key differs from its invocation's key.
+    def is_order_valid(self, *, same_keys: bool) -> bool:
+        """Return True if the events are in a valid order for a history. With `same_keys`, each completion
+        must also have its invocation's key.
         """
         kind, _, key, process, _, index, time = self._concatenate_chunks()
         if same_keys and has_key_mismatch(kind, process, key, self._keys.things):
-            raise _InvalidEventOrder
-        if (
-            not is_event_order_valid_per_process(kind, process)
-            or (np.diff(index) <= 0).any()
-            or (np.diff(time) < 0).any()
-        ):
-            raise _InvalidEventOrder
+            return False
+        return (
+            is_event_order_valid_per_process(kind, process)
+            and not (np.diff(index) <= 0).any()
+            and not (np.diff(time) < 0).any()
+        )
 
 
 def columns_from_events(

@@ -8,7 +8,8 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from ...api.history.columns import OK, ColumnarHistory, Columns
+from ...api.history.columnar_history import ColumnarHistory
+from ...api.history.columns import OK, Columns
 from ...api.history.details import COUNT, CURRENT, REJECTION, VERSION
 from ...api.history.history import History
 from ...api.history.integers import Flags, Ints

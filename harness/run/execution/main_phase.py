@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from ...api.generators import LimitThenIdle
-from ...api.pacer import PacedRun, RunPacer
-from ...api.workload import Workload
+from ...api.pacer import RunPacer
+from ...api.workload import PacedRun, Workload
 from ...faults import ticks
 from ...faults.injector import Injector
 from ..health.health_checks import HealthChecks

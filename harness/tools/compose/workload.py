@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ...api.errors import UserError
 from ...api.generators import Generator
-from ...api.pacer import PacedRun, RunPacer
+from ...api.pacer import RunPacer
 from ...api.scenarios import Execution, ScenarioResult
 from ...api.topology import Topology
-from ...api.workload import Client, Test, Workload
+from ...api.workload import Client, PacedRun, Test, Workload
 from . import settings
 from .testing.limit import NO_LIMIT
 from .testing.operations import Operations

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.history.columns import read_history_file_as_columns
+from chaos_harness.harness.api.history.columnar_history import read_history_file_as_columns
 from chaos_harness.harness.api.history.history import History, convert_event_to_json_object
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.schedule import Fault, Schedule

@@ -10,11 +10,11 @@ from ....antithesis.gate import FaultGate, FaultSpan
 from ....antithesis.properties import Property
 from ....antithesis.records import Kind
 from ....api.failures import Failure, is_accepted
-from ....api.pacer import PacedRun
 from ....api.results import Blame
 from ....api.scenarios import WARM_UP
 from ....api.text.formatting import format_seconds
 from ....api.text.masking import mask_secrets_in_text
+from ....api.workload import PacedRun
 from ....run.stored import store
 from .. import settings
 from ..cluster.instance import LogLine

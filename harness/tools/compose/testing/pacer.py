@@ -12,8 +12,9 @@ import msgspec
 
 from ....antithesis.gate import FaultGate
 from ....api.failures import FAILED_RECOVERY, is_accepted
-from ....api.pacer import PacedRun, RunPacer
+from ....api.pacer import RunPacer
 from ....api.scenarios import Execution
+from ....api.workload import PacedRun
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.instance import LogLine

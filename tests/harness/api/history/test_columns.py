@@ -8,15 +8,14 @@ import numpy as np
 import pytest
 
 from chaos_harness.harness.api.errors import UserError
+from chaos_harness.harness.api.history.columnar_history import ColumnarHistory, read_history_file_as_columns
 from chaos_harness.harness.api.history.columns import (
     FAIL,
     INFO,
     OK,
     OPEN,
-    ColumnarHistory,
     InternTable,
     convert_history_to_columns,
-    read_history_file_as_columns,
 )
 from chaos_harness.harness.api.history.history import History, read_history
 
