@@ -83,6 +83,10 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
             return "int"
         return "float" if isinstance(self.default, float) else "str"
 
+    def read(self, config: Mapping[str, Any]) -> Any:
+        """Return this setting's value in `config`, or its default if the key is missing."""
+        return config.get(self.name, self.default)
+
     def normalize(self, text: str | Value) -> str | Value:
         """Return the choice that `text` spells, regardless of case and spaces, or else `text`."""
         if str(text) in self.choices:
