@@ -183,12 +183,7 @@ class SimLoop(UnsupportedLoopCalls):
             process = context.get(CURRENT, self.process)
         self._numbers = number = self._numbers + 1
         task: SimTask[T] = SimTask(
-            coro,
-            number=number,
-            process=process,
-            loop=self,
-            name=name or f"Task-{number}",
-            context=context,
+            coro, number=number, process=process, loop=self, name=name or f"Task-{number}", context=context
         )
         process.keep_task_reference_until_done(task)
         return task
@@ -276,6 +271,10 @@ class SimLoop(UnsupportedLoopCalls):
                 try:
                     if context is None:
                         callback(*handle.args)
+                    elif not handle.args:
+                        context.run(callback)
+                    elif len(handle.args) == 1:
+                        context.run(callback, handle.args[0])
                     else:
                         context.run(callback, *handle.args)
                 except (KeyboardInterrupt, SystemExit):

@@ -8,6 +8,7 @@ are patched too. Only the simulation's thread is affected.
 from __future__ import annotations
 
 import _thread
+import asyncio
 import builtins
 import functools
 import os
@@ -26,6 +27,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from . import datetime_patches
+from .tasks import SimFuture, SimTask
 
 if TYPE_CHECKING:
     from .streams import StreamLoop
@@ -99,6 +101,8 @@ _RANDOM_FUNCTIONS: Final = tuple(
     if isinstance(getattr(random, name), (types.MethodType, types.BuiltinMethodType))
 )
 
+_NOT_COROUTINES: Final = frozenset({set, list, SimFuture, SimTask, asyncio.Future})
+
 _active: StreamLoop | None = None
 _thread_id = 0
 
@@ -115,8 +119,9 @@ def _wrap_with_simulated_version(
 
     @functools.wraps(real)
     def call_real_or_simulated(*args: Any, **kwargs: Any) -> Any:
-        loop = _get_active_simulation_loop()
-        return real(*args, **kwargs) if loop is None else simulated(loop, *args, **kwargs)
+        if _active is None or _thread.get_ident() != _thread_id:
+            return real(*args, **kwargs)
+        return simulated(_active, *args, **kwargs)
 
     return call_real_or_simulated
 
@@ -265,11 +270,33 @@ def _stdlib_replacements() -> list[tuple[Any, str, Any]]:
     return table
 
 
+def _list_asyncio_shortcuts() -> list[tuple[Any, str, Any]]:
+    """Return replacements for asyncio's most frequent calls, which give the same results in less time."""
+    real_iscoroutine = asyncio.iscoroutine
+
+    def iscoroutine(value: object) -> bool:
+        # asyncio caches only positive results, and `asyncio.wait` tests its set and each future in it.
+        return type(value) not in _NOT_COROUTINES and real_iscoroutine(value)
+
+    def skip_lookup(real: Callable[[], asyncio.AbstractEventLoop]) -> Callable[[], asyncio.AbstractEventLoop]:
+        def get_loop() -> asyncio.AbstractEventLoop:
+            return real() if _active is None or _thread.get_ident() != _thread_id else _active
+
+        return get_loop
+
+    table: list[tuple[Any, str, Any]] = [(asyncio, "iscoroutine", iscoroutine)]
+    if sys.version_info < (3, 12):
+        # Each lookup of the loop makes a system call, to find out whether the process has forked.
+        for name in ("get_running_loop", "get_event_loop"):
+            table.append((asyncio, name, skip_lookup(getattr(asyncio, name))))
+    return table
+
+
 def _per_process_random(name: str) -> Callable[..., Any]:
     return lambda loop, *args, **kwargs: getattr(loop.process.random, name)(*args, **kwargs)
 
 
-_TABLE: Final = _stdlib_replacements()
+_TABLE: Final = _stdlib_replacements() + _list_asyncio_shortcuts()
 _REAL: Final = [(owner, name, getattr(owner, name)) for owner, name, _ in _TABLE]
 
 

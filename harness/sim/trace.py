@@ -28,7 +28,7 @@ class TraceDigest:
 
     def __init__(self) -> None:
         self._digest = hashlib.blake2b(digest_size=16)
-        self.words = array("q")
+        self.words = array("Q")  # Appending to an array of signed integers is slower.
         self.events = 0
 
     def flush(self) -> None:

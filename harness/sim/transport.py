@@ -302,7 +302,6 @@ class SimTransport(asyncio.Transport):
     def accepts_incoming_data(self) -> bool:
         return not self._closing
 
-    @property
     def _can_deliver_data_to_protocol(self) -> bool:
         return self._started and not (self._reading_paused or self._closing or self._at_eof)
 
@@ -322,7 +321,7 @@ class SimTransport(asyncio.Transport):
             return
         if segment is FIN:
             self._fin_received = True
-        if self._unread or self.process.state != RUNNING or not self._can_deliver_data_to_protocol:
+        if self._unread or self.process.state != RUNNING or not self._can_deliver_data_to_protocol():
             self._unread.append(segment)
             self._schedule_delivery()
         else:
@@ -338,7 +337,7 @@ class SimTransport(asyncio.Transport):
     def _schedule_delivery(self) -> None:
         if (
             (self._unread or self._error is not None)
-            and self._can_deliver_data_to_protocol
+            and self._can_deliver_data_to_protocol()
             and not self._read_scheduled
         ):
             self._read_scheduled = True
@@ -351,7 +350,7 @@ class SimTransport(asyncio.Transport):
         of the stream or the connection error.
         """
         self._read_scheduled = False
-        if not self._can_deliver_data_to_protocol:
+        if not self._can_deliver_data_to_protocol():
             return
         unread = self._unread
         if unread:
