@@ -18,7 +18,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from graphlib import CycleError, TopologicalSorter
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 from ...harness.api.history.ops import Operation
@@ -118,8 +118,20 @@ class _Graph:
 
     def rank_nodes(self) -> dict[int, int]:
         """Number the nodes so that every edge leads to a lower number, or raise `CycleError`."""
-        order = TopologicalSorter(dict(enumerate(self._later))).static_order()
-        return {node: rank for rank, node in enumerate(order)}
+        # Kahn's algorithm on lists takes a fraction of the time of `graphlib`.
+        earlier_counts = [0] * len(self._later)
+        for node in chain.from_iterable(self._later):
+            earlier_counts[node] += 1
+        order = [node for node, count in enumerate(earlier_counts) if not count]
+        for node in order:  # The list grows meanwhile.
+            for later in self._later[node]:
+                earlier_counts[later] -= 1
+                if not earlier_counts[later]:
+                    order.append(later)
+
+        if len(order) < len(self._later):
+            TopologicalSorter(dict(enumerate(self._later))).prepare()  # Raises the error with a cycle.
+        return {node: rank for rank, node in enumerate(reversed(order))}
 
     def find_path(self, source: int, target: int, ranks: dict[int, int] | None = None) -> list[int]:
         """Return a path with the fewest steps, without its target, or nothing. `ranks` bound the search."""
