@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping
+from functools import cached_property
 from typing import Any
 
 from ...harness.api.features.abstract_state import expose_state
@@ -111,7 +112,7 @@ class BrokerNode:
 
     # ── context.Broker ───────────────────────────────────────────────────────────────────────────────
 
-    @property
+    @cached_property
     def env(self) -> NodeEnvironment:
         return self._env
 

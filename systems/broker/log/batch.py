@@ -124,7 +124,7 @@ def parse_batch_header(data: bytes, position: int = 0, *, check_crc: bool = True
     header = BatchHeader._make(_HEADER.unpack_from(data, position))
     if header.magic != MAGIC:
         raise CorruptBatch(position, f"magic {header.magic}, expected {MAGIC}")
-    size = header.size
+    size = header.length + _OVERHEAD
     if not HEADER_BYTES <= size <= available:
         raise CorruptBatch(position, f"{available} bytes of a batch of {size}")
     if header.last_offset_delta < 0:
@@ -305,4 +305,5 @@ def parse_transaction_marker(batch: bytes) -> Marker | None:
 
 
 def _compute_checksum(data: bytes, start: int, end: int) -> int:
-    return int(crc32c.crc32c(memoryview(data)[start + _CRC_COVERS_FROM : end]))
+    checksum: int = crc32c.crc32c(memoryview(data)[start + _CRC_COVERS_FROM : end])
+    return checksum

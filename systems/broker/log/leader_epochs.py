@@ -24,14 +24,12 @@ class LeaderEpochs:
     increase strictly, except that an epoch without records shares its offset with the next epoch.
     """
 
+    latest_epoch = -1
+    """The newest epoch; -1 while the log is empty."""
+
     def __init__(self) -> None:
         self._epochs: list[int] = []
         self._starts: list[int] = []
-
-    @property
-    def latest_epoch(self) -> int:
-        """The newest epoch; -1 while the log is empty."""
-        return self._epochs[-1] if self._epochs else -1
 
     def list_epoch_start_offsets(self) -> list[tuple[int, int]]:
         return list(zip(self._epochs, self._starts, strict=True))
@@ -48,6 +46,7 @@ class LeaderEpochs:
             self._starts.pop()
         self._epochs.append(epoch)
         self._starts.append(start_offset)
+        self.latest_epoch = epoch
 
     def find_epoch_end(self, epoch: int, log_end_offset: int) -> EpochEnd:
         """Return the largest epoch not above `epoch`, and its exclusive end offset (KIP-279)."""
@@ -81,6 +80,7 @@ class LeaderEpochs:
         keep = bisect_left(self._starts, end_offset)
         del self._epochs[keep:]
         del self._starts[keep:]
+        self.latest_epoch = self._epochs[-1] if self._epochs else -1
 
     def remove_epochs_below_offset(self, start_offset: int) -> None:
         """Remove the epochs whose records all lie below `start_offset`."""

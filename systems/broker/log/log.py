@@ -141,12 +141,13 @@ class Log:
             )
         # As in Kafka (`LogSegment.shouldRoll`), only a new batch ends a segment, and by its own timestamp.
         self.roll_segment_if_older_than(self.segment_ms, header.max_timestamp)
-        if self._segments[-1].size and self._segments[-1].size + len(batch) > self._segment_bytes:
+        if (size := self._segments[-1].size) and size + len(batch) > self._segment_bytes:
             # Roll at the log end, not at the batch's base offset. Compaction may have left a gap between
             # them, and segments must be contiguous.
             self._start_new_segment(self.end_offset)
-        self._segments[-1].append(header, batch)
-        self.end_offset = header.last_offset + 1
+        segment = self._segments[-1]
+        segment.append(header, batch)
+        self.end_offset = segment.end_offset
         self._track_appended(header, batch)
 
     @property
@@ -174,10 +175,9 @@ class Log:
         segment = self._find_segment_for_offset_range(start_offset, end_offset)
         if segment is None:
             return b"", start_offset
-        if self._sent_from_file_bytes is None or not is_backed_by_real_files(self._disk):
-            return segment.read(start_offset, end_offset, max_bytes)
         position, size, end = segment.find_file_range_of_batches(start_offset, end_offset, max_bytes)
-        if size >= self._sent_from_file_bytes:
+        is_large = self._sent_from_file_bytes is not None and size >= self._sent_from_file_bytes
+        if is_large and is_backed_by_real_files(self._disk):
             return StoredRecords(self._disk, segment.name, position, size), end
         return self._disk.read(segment.name, position, size) if size else b"", end
 

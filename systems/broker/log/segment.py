@@ -124,10 +124,12 @@ class Segment:
         if first >= last:
             return 0, 0, start_offset
         start = self._positions[first]
-        if self._get_file_position_of_batch(last) - start > max_bytes:
+        size = self._get_file_position_of_batch(last) - start
+        if size > max_bytes:
             # The last batch start that is no further than max_bytes ends the slice.
             last = max(bisect_right(self._positions, start + max_bytes, first, last) - 1, first + 1)
-        return start, self._get_file_position_of_batch(last) - start, self._ends[last - 1]
+            size = self._get_file_position_of_batch(last) - start
+        return start, size, self._ends[last - 1]
 
     def truncate(self, end_offset: int) -> int:
         """Remove every batch that contains an offset at or above `end_offset`, and return the new end

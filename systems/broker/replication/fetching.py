@@ -113,8 +113,8 @@ class Fetching(InSync):
         if registered is not None and broker_epoch < registered.epoch:
             self._on_fetch_of_old_process(follower, broker_epoch, registered.epoch, fetch_offset)
         diverging = self.find_where_follower_log_diverges(fetch_offset, last_fetched_epoch)
-        high_watermark = self._partition.high_watermark
         if diverging is not None:
+            high_watermark = self._partition.high_watermark
             return FetchResult(b"", high_watermark, high_watermark, self._log.start_offset, diverging)
         self._check_offset_in_range(fetch_offset)
         end = self._log.end_offset
@@ -123,10 +123,13 @@ class Fetching(InSync):
         if log_start_offset != progress.log_start_offset:
             progress.log_start_offset = log_start_offset
             self._begun.notify_offset_reached(self.low_watermark)
-        self._maybe_expand_isr(follower, progress)
+        if follower not in self.isr.committed:
+            self._maybe_expand_isr(follower, progress)
         if moved:
             self._advance_high_watermark()
-        records, _ = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
+        records: Records = b""
+        if fetch_offset < end:
+            records, _ = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
         high_watermark = self._partition.high_watermark
         return FetchResult(records, high_watermark, high_watermark, self._log.start_offset)
 

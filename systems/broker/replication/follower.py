@@ -88,7 +88,7 @@ class Follower:
         is_answer = self.active and self.is_fetch_position_unchanged(asked)
         if not is_answer and not self._believes_all:
             return False
-        for header, batch in split_batches(records):
+        for header, batch in split_batches(records) if records else ():
             end = self._log.end_offset
             if self._believes_all and header.last_offset < end:
                 # Injected bug: skip batches below the log end and append the rest, even from a stale
@@ -107,7 +107,8 @@ class Follower:
                     f"(epoch {asked.leader_epoch}, offset {asked.fetch_offset})"
                 )
                 RuleBroken(did, [self.partition.name], (Cause.GONE, Cause.REPEATED)).emit(self.partition.env)
-        high_watermark = min(leader_high_watermark, self._log.end_offset)
+        end = self._log.end_offset
+        high_watermark = leader_high_watermark if leader_high_watermark < end else end
         if high_watermark > self.partition.high_watermark:
             self.partition.high_watermark = high_watermark
             if self.partition.waiting_for_offsets is not None:

@@ -28,7 +28,8 @@ class InSync(LeaderState):
         Every member must have fetched in this epoch, and the ISR must have at least min.insync.replicas
         members (KIP-966). The high watermark never decreases.
         """
-        if len(self.isr.committed) < self.min_isr and "hw-advances-below-min-isr" not in self._bugs:
+        is_below_min_isr = len(self.isr.committed) < self.min_isr
+        if is_below_min_isr and "hw-advances-below-min-isr" not in self._bugs:
             return
         members = self.isr.committed_and_pending_members
         if "hw-from-committed-isr-only" in self._bugs:
@@ -37,7 +38,7 @@ class InSync(LeaderState):
             members, self._env.id, self._log.durable_end_offset, self.followers
         )
         if offset > self._partition.high_watermark:
-            if len(self.isr.committed) < self.min_isr:
+            if is_below_min_isr:
                 did = (
                     f"commits {self.name} up to offset {offset - 1} and exposes it to consumers, "
                     f"although min.insync.replicas is {self.min_isr} and the ISR has only "
@@ -73,7 +74,8 @@ class InSync(LeaderState):
         self._propose_isr(caught_up)
 
     def _maybe_expand_isr(self, follower: int, progress: FollowerProgress) -> None:
-        if self.isr.pending is not None or follower in self.isr.committed:
+        """Propose to add a follower that is outside the ISR, if it has caught up."""
+        if self.isr.pending is not None:
             return
         epoch_start = 0 if "isr-expand-below-leader-epoch-start" in self._bugs else self.epoch_start
         registered = self._partition.surroundings.get_registration(follower)

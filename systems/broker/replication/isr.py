@@ -75,9 +75,10 @@ class FollowerProgress:
         never counts as lagging.
         """
         if fetch_offset >= leader_end:
-            self.last_caught_up = max(self.last_caught_up, now)
-        elif fetch_offset >= self._leader_end_at_last_fetch:
-            self.last_caught_up = max(self.last_caught_up, self._last_fetch)
+            if now > self.last_caught_up:
+                self.last_caught_up = now
+        elif fetch_offset >= self._leader_end_at_last_fetch and self._last_fetch > self.last_caught_up:
+            self.last_caught_up = self._last_fetch
         self._last_fetch = now
         self._leader_end_at_last_fetch = leader_end
         self.end_offset = fetch_offset
@@ -87,8 +88,10 @@ class FollowerProgress:
         """Record that the follower is still caught up. Called when the follower's incremental fetch omits
         this partition because the fetch position has not changed.
         """
-        self.last_caught_up = max(self.last_caught_up, now)
-        self._last_fetch = max(self._last_fetch, now)
+        if now > self.last_caught_up:
+            self.last_caught_up = now
+        if now > self._last_fetch:
+            self._last_fetch = now
 
 
 def compute_high_watermark(

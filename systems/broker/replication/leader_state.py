@@ -39,6 +39,7 @@ class LeaderState:
             partition.log.producers.forget_sequence_numbers()
         self.replicas = state.replicas
         self.isr = Isr(tuple(sorted(state.isr)), state.partition_epoch)
+        self._now = asyncio.get_running_loop().time
         started = self._now()
         self.followers = {
             replica: FollowerProgress(last_caught_up=started)
@@ -92,7 +93,8 @@ class LeaderState:
 
     @property
     def min_isr(self) -> int:
-        return min(self._partition.config.min_insync_replicas, len(self.replicas))
+        wanted, replicas = self._partition.config.min_insync_replicas, len(self.replicas)
+        return wanted if wanted < replicas else replicas
 
     def raise_unless_still_leader(self, leader_epoch: int | None = None) -> None:
         """Raise `NOT_LEADER_OR_FOLLOWER` if this leader epoch has ended or differs from `leader_epoch`."""
@@ -109,9 +111,6 @@ class LeaderState:
     def _report_broken_rule(self, did: str, *brings: str) -> None:
         """Emit `RuleBroken` because this leader is violating the replication protocol."""
         RuleBroken(did, [self.name], brings or (Cause.GONE,)).emit(self._env)
-
-    def _now(self) -> float:
-        return asyncio.get_running_loop().time()
 
     def _get_wall_clock_ms(self) -> int:
         return self._env.wall_clock.time_ns() // 1_000_000

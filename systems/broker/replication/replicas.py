@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import logging
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any
 
 import msgspec
@@ -58,7 +59,7 @@ class ReplicaManager:
 
     # ── PartitionHost ────────────────────────────────────────────────────────────────────────────────
 
-    @property
+    @cached_property
     def env(self) -> NodeEnvironment:
         return self._broker.env
 

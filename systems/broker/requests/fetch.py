@@ -8,8 +8,9 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
+import msgspec
 from kio.schema.errors import ErrorCode
 
 from ....harness.api.clients import client_steps
@@ -35,23 +36,17 @@ _NO_SESSION_KNOWN = ErrorCode.fetch_session_id_not_found.value
 _NO_TOPIC_ID = bytes(16)
 
 
-class _Fetcher(NamedTuple):
+class _Fetcher(msgspec.Struct, frozen=True):
     """The sender of a fetch: a follower with its broker epoch, or a consumer with its isolation level."""
 
     replica: int
     broker_epoch: int
     read_committed: bool
-
-    @property
-    def is_follower(self) -> bool:
-        return self.replica >= 0
+    is_follower: bool
 
 
-class _Result(NamedTuple):
-    wanted: PartitionFetch
-    fetched: FetchResult | None
-    error: int
-    leader: Leader | None = None
+_Result = tuple[PartitionFetch, FetchResult | None, int, Leader | None]
+"""(partition, result, error code, leader). The result and the leader are None after an error."""
 
 
 class Fetch(Service):
@@ -137,12 +132,12 @@ class Fetch(Service):
                 leader = get_local_leader_for_partition(self._replicas, one.key)
                 fetched = self._read_partition(leader, one, fetcher, budget, may_exceed=size == 0)
             except KafkaError as error:
-                results.append(_Result(one, None, error.code.value))
+                results.append((one, None, error.code.value, None))
                 urgent = True
                 continue
             size += len(fetched.records)
             urgent = urgent or fetched.diverging is not None
-            results.append(_Result(one, fetched, _NO_ERROR, leader))
+            results.append((one, fetched, _NO_ERROR, leader))
         return results, size, urgent
 
     def _read_partition(
@@ -170,7 +165,7 @@ class Fetch(Service):
         """Wait until a partition has a change that is visible to this fetcher, or until the deadline."""
         loop = asyncio.get_running_loop()
         moved: asyncio.Future[None] = loop.create_future()
-        leaders = [result.leader for result in results if result.leader is not None]
+        leaders = [leader for _, _, _, leader in results if leader is not None]
         for leader in leaders:
             if fetcher.is_follower:
                 leader.wake_fetch_when_records_appended(moved)
@@ -238,7 +233,7 @@ def _identify_fetch_sender(version: int, request: Any) -> _Fetcher:
     else:
         replica = request.replica_id
         epoch = -1
-    return _Fetcher(replica, epoch, request.isolation_level == READ_COMMITTED)
+    return _Fetcher(replica, epoch, request.isolation_level == READ_COMMITTED, is_follower=replica >= 0)
 
 
 def _build_fetch_response(version: int, session_id: int, results: list[_Result]) -> Encoded | Streamed:

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
+import msgspec
 from kio.schema.errors import ErrorCode
 
 from ...clients.kafka.wire import messages
@@ -50,7 +51,7 @@ was appended.
 """
 
 
-class _PartitionWrite(NamedTuple):
+class _PartitionWrite(msgspec.Struct, frozen=True):
     """The outcome of a write to one partition before replication: either appended or rejected."""
 
     partition: int
@@ -236,11 +237,12 @@ def _check_missing_transactional_id(request: Any) -> dict[tuple[str, int], objec
     """Return an error for every partition of a Produce request that contains a transactional batch but has
     no transactional id.
     """
-    refused = KafkaError(ErrorCode.transactional_id_authorization_failed, "a transaction without its id")
     for topic in request.topic_data:
         for part in topic.partition_data:
             try:
                 if parse_batch_header(part.records or b"", check_crc=False).is_transactional:
+                    code = ErrorCode.transactional_id_authorization_failed
+                    refused = KafkaError(code, "a transaction without its id")
                     return {(t.name, p.index): refused for t in request.topic_data for p in t.partition_data}
             except CorruptBatch:
                 # The append reports the error.

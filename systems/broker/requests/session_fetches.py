@@ -5,6 +5,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 from kio.schema.errors import ErrorCode
@@ -51,9 +53,8 @@ class SessionFetches:
 
         This uses callbacks instead of a task, because follower fetches are half of all requests.
         """
-        begins = request.session_epoch == INITIAL_EPOCH
         try:
-            if begins:
+            if request.session_epoch == INITIAL_EPOCH:
                 session = self._sessions.create_session(request.replica)
             else:
                 session = self._sessions.advance_session(
@@ -65,37 +66,38 @@ class SessionFetches:
             )
             return
         session.update_session_partitions(request.changed, request.forgotten)
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + request.max_wait_ms / 1000
+        clock = asyncio.get_running_loop().time
+        self._respond_or_wait(version, request, session, awaited, clock, clock() + request.max_wait_ms / 1000)
 
-        def respond_or_wait_for_data() -> None:
-            if awaited.done():
-                return
-            try:
-                now = loop.time()
-                self._refresh_after_restart(session, request)
-                session.last_fetch = now
-                found, size, urgent = self._read_changed_partitions(session, request)
-                if size >= request.min_bytes or urgent or now >= deadline:
-                    awaited.set_result(
-                        self._build_fetch_response(version, request, session, found, begins=begins)
-                    )
-                else:
-                    session.schedule_next_read(deadline, respond_or_wait_for_data)
-            except Exception as error:
-                awaited.set_exception(error)
-
-        respond_or_wait_for_data()
-
-    def _build_fetch_response(
+    def _respond_or_wait(
         self,
         version: int,
         request: FollowerFetch,
         session: FetchSession,
-        found: list[_PartitionRead],
-        *,
-        begins: bool,
+        awaited: PendingResponse,
+        clock: Callable[[], float],
+        deadline: float,
+    ) -> None:
+        """Respond if there is enough data or the deadline has passed, and otherwise try again later."""
+        if awaited.done():
+            return
+        try:
+            self._refresh_after_restart(session, request)
+            session.last_fetch = now = clock()
+            found, size, urgent = self._read_changed_partitions(session, request)
+            if size >= request.min_bytes or urgent or now >= deadline:
+                awaited.set_result(self._build_fetch_response(version, request, session, found))
+            else:
+                # A closure that refers to itself would leave every request to the garbage collector.
+                again = partial(self._respond_or_wait, version, request, session, awaited, clock, deadline)
+                session.schedule_next_read(deadline, again)
+        except Exception as error:
+            awaited.set_exception(error)
+
+    def _build_fetch_response(
+        self, version: int, request: FollowerFetch, session: FetchSession, found: list[_PartitionRead]
     ) -> Encoded | Streamed:
+        begins = request.session_epoch == INITIAL_EPOCH
         answers: dict[str | bytes, list[fetch_encoding.Answer]] = {}
         for partition, fetched, code, leader in found:
             if fetched is not None:
@@ -141,10 +143,11 @@ class SessionFetches:
             wanted = partition.wanted
             epoch = wanted.current_leader_epoch
             try:
-                leader = partition.leader or get_local_leader_for_partition(self._replicas, partition.key)
+                known = partition.leader
+                leader = known or get_local_leader_for_partition(self._replicas, partition.key)
                 leader.validate_request_leader_epoch(epoch)
                 # The first partition may exceed the limits by one batch, so that a large one does not block.
-                budget = min(wanted.max_bytes, most - size)
+                budget = wanted.max_bytes if wanted.max_bytes < most - size else most - size
                 fetched = leader.fetch_for_follower(
                     replica,
                     broker_epoch,
@@ -163,7 +166,8 @@ class SessionFetches:
                 length = 0
             size += length
             urgent = urgent or fetched.diverging is not None
-            partition.subscribe_to_partition_changes(leader.partition)
+            if known is None:
+                partition.subscribe_to_partition_changes(leader.partition)
             found.append((partition, fetched, _NO_ERROR, leader))
         return found, size, urgent
 

@@ -27,8 +27,10 @@ def trace_exchanges() -> None:
 
 def _send_and_trace(connection: Any, request: Any, expect_response: bool = True) -> Any:
     pending = _send(connection, request, expect_response)
+    if (tracer := TRACER.get()) is None or not expect_response:
+        return pending
     name = type(request).__name__.removesuffix("Request")
-    if (tracer := TRACER.get()) is None or not expect_response or name.startswith("Sasl"):
+    if name.startswith("Sasl"):
         return pending
     _, sent, _ = connection._requests[-1]
     title = f"{_KAFKA_NAMES.get(name, name)} v{sent.API_VERSION}"

@@ -126,16 +126,18 @@ def _build_fixed_size_field_skipper(size: int) -> Step:
 
 
 def _skip_string(frame: bytes, at: int) -> int:
-    return at + 2 + max(int(_INT16.unpack_from(frame, at)[0]), 0)
+    size: int = _INT16.unpack_from(frame, at)[0]
+    return at + 2 + size if size > 0 else at + 2
 
 
 def _skip_bytes(frame: bytes, at: int) -> int:
-    return at + 4 + max(int(_INT32.unpack_from(frame, at)[0]), 0)
+    size: int = _INT32.unpack_from(frame, at)[0]
+    return at + 4 + size if size > 0 else at + 4
 
 
 def _skip_compact_bytes(frame: bytes, at: int) -> int:
     size, at = read_unsigned_varint(frame, at)
-    return at + max(size - 1, 0)
+    return at + size - 1 if size else at
 
 
 def _build_nullable_struct_skipper(whole: Step) -> Step:
@@ -173,6 +175,8 @@ def _skip_array_elements(one: Step, frame: bytes, at: int, count: int) -> int:
 
 
 def _skip_tagged_fields(frame: bytes, at: int) -> int:
+    if not frame[at]:
+        return at + 1
     count, at = read_unsigned_varint(frame, at)
     for _ in range(min(count, len(frame))):
         _, at = read_unsigned_varint(frame, at)
@@ -182,6 +186,8 @@ def _skip_tagged_fields(frame: bytes, at: int) -> int:
 
 
 def read_unsigned_varint(frame: bytes, at: int) -> tuple[int, int]:
+    if (byte := frame[at]) < 0x80:
+        return byte, at + 1
     value = shift = 0
     while True:
         byte = frame[at]

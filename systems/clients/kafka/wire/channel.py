@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -28,7 +28,7 @@ caller.
 """
 
 
-class _RequestChain(NamedTuple):
+class _RequestChain(msgspec.Struct, frozen=True):
     """A sequence of requests in which each request is built from the previous response."""
 
     follow: Follow

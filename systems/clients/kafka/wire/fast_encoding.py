@@ -128,7 +128,7 @@ def _build_numeric_fields_writers(run: list[tuple[str, str]]) -> list[_Step]:
     if not run:
         return []
     pack = struct.Struct(">" + "".join(code for _, code in run)).pack
-    get = attrgetter(*(name if name != "error_code" else "error_code.value" for name, _ in run))
+    get = attrgetter(*(name for name, _ in run))
     if len(run) == 1:
         return [(lambda out, entity: out.extend(pack(get(entity))), None)]
     return [(lambda out, entity: out.extend(pack(*get(entity))), None)]
@@ -171,7 +171,7 @@ def _build_value_writer(
             nested: Any = element
             return _build_array_writer(_build_struct_writer(nested), flexible)
         code = _FIXED.get(kafka_type)
-        if code is not None and kafka_type != "error_code":
+        if code is not None:
             return _build_number_array_writer(code, flexible)
         return _build_array_writer(_build_primitive_writer(kafka_type, flexible, optional=False), flexible)
     if dataclasses.is_dataclass(hint):
@@ -236,8 +236,6 @@ def _build_primitive_writer(kafka_type: str, flexible: bool, *, optional: bool) 
             return _write_timestamp
     if kafka_type in _FIXED and not optional:
         pack = struct.Struct(">" + _FIXED[kafka_type]).pack
-        if kafka_type == "error_code":
-            return lambda out, value: out.extend(pack(value.value))
         return lambda out, value: out.extend(pack(value))
     raise _UnsupportedFieldError
 

@@ -155,7 +155,7 @@ def decode_header(frame: bytes) -> tuple[int, int, int, str | None, int]:
     """
     try:
         api_key, version, correlation_id, length = _REQUEST_HEADER.unpack_from(frame)
-        end = _REQUEST_HEADER.size + max(length, 0)
+        end = _REQUEST_HEADER.size + (length if length > 0 else 0)
         if end > len(frame):
             raise WireError(
                 "the request is malformed: its header declares a client id that is longer than the whole "

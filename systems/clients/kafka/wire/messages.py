@@ -24,6 +24,7 @@ from kio.static.primitive import i32Timedelta
 from .frames import Encoded
 
 _INT32 = struct.Struct(">i")
+_MILLISECOND = datetime.timedelta(milliseconds=1)
 _NO_THROTTLE: dict[str, Any] = {"throttle_time": i32Timedelta.parse(datetime.timedelta(0))}
 
 
@@ -74,7 +75,7 @@ def to_kio_topic_id(value: bytes | None) -> uuid.UUID | None:
 
 
 def to_milliseconds(value: datetime.timedelta) -> int:
-    return value // datetime.timedelta(milliseconds=1)
+    return value // _MILLISECOND
 
 
 _request_schema = cache(load_request_schema)
