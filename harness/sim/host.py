@@ -50,6 +50,7 @@ class Process:
         "on_death",
         "state",
         "tasks",
+        "trace_tag",
     )
 
     def __init__(
@@ -57,6 +58,8 @@ class Process:
     ) -> None:
         self.host = host
         self.number = number
+        self.trace_tag = number << 48
+        """The high bits of the trace's word for each of its callbacks. The low bits are the time."""
         self.incarnation = incarnation
         self._draw_random = draw_random
         self._random: random.Random | None = None

@@ -65,7 +65,7 @@ class SimLoop(UnsupportedLoopCalls):
         self._numbers = 0
         self._cancelled = 0
         self._gc_callbacks = gc_callbacks
-        self._gc_budget = gc_callbacks
+        self._gc_due = gc_callbacks
         self._collections = 0
         self._crash: BaseException | None = None
         self._running = False
@@ -254,8 +254,9 @@ class SimLoop(UnsupportedLoopCalls):
                     "but the test is still waiting, either for a future that is never completed or for a "
                     "client whose host was killed"
                 )
-            count = len(ready)
-            for _ in range(count):
+            count = remaining = len(ready)
+            while remaining:  # Most iterations have one or two callbacks, for which a range is slow.
+                remaining -= 1
                 handle = popleft()
                 callback = handle.callback
                 if callback is None:
@@ -266,7 +267,7 @@ class SimLoop(UnsupportedLoopCalls):
                     continue
                 self.now_ns = now = self.now_ns + CALLBACK_COST_NS
                 self.process = process
-                record(process.number << 48 | now)
+                record(process.trace_tag | now)
                 context = handle.context
                 try:
                     if context is None:
@@ -282,10 +283,9 @@ class SimLoop(UnsupportedLoopCalls):
                 except BaseException as error:
                     self._handle_callback_error(handle, error)
             self.callbacks += count
-            self._gc_budget -= count
             if len(words) >= BLOCK:
                 self.trace.flush()
-            if self._gc_budget <= 0:
+            if self.callbacks >= self._gc_due:
                 self._collect_garbage()
             if until is None or until.done() or self._crash is not None:
                 return
@@ -321,7 +321,7 @@ class SimLoop(UnsupportedLoopCalls):
         """Run the garbage collector. It runs after a fixed number of callbacks, so that finalizers are
         deterministic.
         """
-        self._gc_budget = self._gc_callbacks
+        self._gc_due = self.callbacks + self._gc_callbacks
         self._collections += 1
         self.process = self.kernel
         self.prepare_for_gc()

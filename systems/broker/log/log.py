@@ -268,8 +268,7 @@ class Log:
         that lost its beginning.
         """
         start = self.start_offset
-        known = self._start_file.read()
-        if start > known.offset:
+        if start and start > self._start_file.read().offset:
             self._start_file.write(LogStart(start, self._start_epoch))
             await self._start_file.sync_to_disk()
             if self.start_offset < start:

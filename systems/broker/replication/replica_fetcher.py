@@ -212,14 +212,14 @@ class ReplicaFetcher:
         return [(session.told.get(data.key), data) for data in response.partitions]
 
     def _queue_if_changed(self, entry: _SessionEntry) -> None:
-        name = entry.follower.partition.name
-        present = self._followers.get(name) is entry.follower and name not in self._backing_off
+        follower = entry.follower
+        name = follower.partition.name
         moved = (
-            not entry.follower.is_fetch_position_unchanged(entry.position)
-            or entry.follower.partition.log.start_offset != entry.log_start_offset
+            not follower.is_fetch_position_unchanged(entry.position)
+            or follower.partition.log.start_offset != entry.log_start_offset
         )
-        if present and moved:
-            self._news[name] = entry.follower
+        if moved and self._followers.get(name) is follower and name not in self._backing_off:
+            self._news[name] = follower
 
     def _remove_from_session(self, follower: Follower) -> None:
         """Remove a partition from the fetch session. The next Fetch request tells the leader to stop

@@ -9,8 +9,8 @@ See docs/developers/rules.md, judging 1.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from contextvars import ContextVar
 from typing import Any
 
@@ -68,30 +68,34 @@ def track_unknown_attempts(
     return call_and_record_unknown_outcome
 
 
-@asynccontextmanager
-async def translate_aiokafka_errors() -> AsyncIterator[list[Exception]]:
+def translate_aiokafka_errors() -> AbstractAsyncContextManager[list[Exception], None]:
     """Translate aiokafka errors into `DefiniteFailure`, `Fenced` or `ClientBroken`.
 
     Other errors propagate unchanged and mean that the outcome is unknown. So does a rejection that follows an
     attempt with unknown outcome. Yields the list that collects the errors of such attempts.
     """
-    unanswered: list[Exception] = []
-    before = _open.set(unanswered)
-    try:
-        yield unanswered
-    except (DefiniteFailure, Fenced, ClientBroken):
-        raise
-    except AssertionError as error:
-        raise ClientBroken(f"assertion of the client library: {error}") from error
-    except Exception as error:
+    return _ErrorTranslation()
+
+
+class _ErrorTranslation:
+    """A context manager without a generator, which would be slow for every call of a client."""
+
+    async def __aenter__(self) -> list[Exception]:
+        self._unanswered: list[Exception] = []
+        self._before = _open.set(self._unanswered)
+        return self._unanswered
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        _open.reset(self._before)
+        if not isinstance(error, Exception) or isinstance(error, (DefiniteFailure, Fenced, ClientBroken)):
+            return
+        if isinstance(error, AssertionError):
+            raise ClientBroken(f"assertion of the client library: {error}") from error
         root = get_root_cause(error)
         if isinstance(root, FENCED):
             raise Fenced(describe_error(root)) from error
-        if isinstance(root, DEFINITE_ERRORS) and not unanswered:
+        if isinstance(root, DEFINITE_ERRORS) and not self._unanswered:
             raise DefiniteFailure(describe_error(root)) from error
-        raise
-    finally:
-        _open.reset(before)
 
 
 def classify_error_before_send(error: Exception) -> Exception:

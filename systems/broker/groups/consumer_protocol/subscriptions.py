@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any
 
-import re2
 from kio.schema.errors import ErrorCode
 
 from ...control_plane.metadata import MetadataImage
 from ...interfaces import KafkaError
 from .state import ConsumerMember, TopicMetadata
 
-_QUIET = re2.Options()
-_QUIET.log_errors = False
-
 
 def compile_topic_subscription_regex(regex: str) -> Any:
     """Compile a subscription pattern with RE2, as Kafka does, which bounds matching time. Raise
     INVALID_REGULAR_EXPRESSION if invalid.
     """
+    import re2  # Few runs need it.
+
+    quiet = re2.Options()
+    quiet.log_errors = False
     try:
-        return re2.compile(regex, _QUIET)
+        return re2.compile(regex, quiet)
     except re2.error as error:
         why = error.args[0].decode(errors="replace")
         raise KafkaError(ErrorCode.invalid_regular_expression, why) from error

@@ -11,6 +11,7 @@ import dataclasses
 import struct
 import typing
 from collections.abc import Callable
+from functools import cache
 from typing import Any, Final
 
 Step = Callable[[bytes, int], int]
@@ -36,6 +37,12 @@ _INT16: Final = struct.Struct(">h")
 _INT32: Final = struct.Struct(">i")
 
 
+@cache
+def get_field_types(schema: Any) -> dict[str, Any]:
+    """Return the type hints of a kio struct. They are slow to compute, and each codec needs them."""
+    return typing.get_type_hints(schema)
+
+
 def build_array_length_validator(schema: Any) -> Step | None:
     """Build a function that validates the array lengths of an encoded payload. Return None if the schema
     has no arrays.
@@ -44,7 +51,7 @@ def build_array_length_validator(schema: Any) -> Step | None:
 
 
 def _has_arrays(schema: Any) -> bool:
-    return any(_get_element_type(hint) is not None for hint in typing.get_type_hints(schema).values())
+    return any(_get_element_type(hint) is not None for hint in get_field_types(schema).values())
 
 
 def build_struct_skipper(
@@ -56,7 +63,7 @@ def build_struct_skipper(
     """
     steps: list[Step] = []
     fixed = 0
-    hints = typing.get_type_hints(schema)
+    hints = get_field_types(schema)
     for field in dataclasses.fields(schema):
         if "tag" in field.metadata:
             continue

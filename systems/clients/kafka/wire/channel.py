@@ -112,9 +112,8 @@ class _ClientConnection(asyncio.Protocol):
                 )
                 if correlation_id != pending.correlation_id:
                     raise WireError(f"response {correlation_id} to request {pending.correlation_id}")
-                goes_on = not self.has_injected_message_delays and self._send_follow_up_request(
-                    pending, payload
-                )
+                may_go_on = pending.row is not None and not self.has_injected_message_delays
+                goes_on = may_go_on and self._send_follow_up_request(pending, payload)
                 if not goes_on and not pending.response.done():
                     pending.response.set_result(payload)
         except (WireError, IndexError) as error:

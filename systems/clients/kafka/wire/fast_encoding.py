@@ -2,7 +2,7 @@
 `kio` library.
 
 kio decodes in native code but encodes field by field in Python, which took a tenth of the time of a simulated
-run. This encoder packs consecutive numeric fields with one `struct` call and avoids duplicate range checks.
+run. This encoder maps native functions over the fields, and caches the encodings of strings and durations.
 Messages with unsupported field types fall back to kio.
 """
 
@@ -16,14 +16,16 @@ import typing
 import uuid
 from collections.abc import Callable
 from functools import cache, lru_cache
-from operator import attrgetter
+from itertools import repeat
+from operator import call
 from typing import Any, Final
 
 from kio.serial import entity_writer as kio_entity_writer
 
+from .array_lengths import get_field_types
+
 Writer = Callable[[bytearray, Any], None]
-_Step = tuple[Writer, str | None]
-"""A writer, and the name of the field that it takes. Without a name, it takes the whole struct."""
+_Encoder = Callable[[Any], bytes]
 
 _FIXED: Final = {
     "int8": "b",
@@ -59,7 +61,7 @@ def encode_unsigned_varint(value: int) -> bytes:
 def get_payload_writer(schema: Any) -> Writer:
     """Return a function that appends an encoded payload of type `schema` to a buffer."""
     try:
-        return _build_struct_writer(schema)
+        encode = _build_struct_encoder(schema)
     except _UnsupportedFieldError:
         write = kio_entity_writer(schema)
 
@@ -69,6 +71,7 @@ def get_payload_writer(schema: Any) -> Writer:
             out += buffer.getbuffer()
 
         return write_with_kio
+    return lambda out, payload: out.extend(encode(payload))
 
 
 class _UnsupportedFieldError(Exception):
@@ -76,86 +79,52 @@ class _UnsupportedFieldError(Exception):
 
 
 @cache
-def _build_struct_writer(schema: Any) -> Writer:
+def _build_struct_encoder(schema: Any) -> _Encoder:
     flexible = schema.__flexible__
-    hints = typing.get_type_hints(schema)
-    steps: list[_Step] = []
-    tagged: list[tuple[int, str, Any, Writer]] = []
-    run: list[tuple[str, str]] = []
+    hints = get_field_types(schema)
+    names: list[str] = []
+    encoders: list[_Encoder] = []
+    tagged: dict[int, tuple[str, Any, _Encoder]] = {}
     for field in dataclasses.fields(schema):
         tag = field.metadata.get("tag")
-        if tag is not None:
-            if field.default is dataclasses.MISSING:
-                raise _UnsupportedFieldError
+        if tag is None:
+            names.append(field.name)
+            encoders.append(_build_value_encoder(field, hints, flexible))
+        elif field.default is dataclasses.MISSING:
+            raise _UnsupportedFieldError
+        else:
             # An absent tagged field is omitted, so its value is never null.
-            tagged.append(
-                (tag, field.name, field.default, _build_value_writer(field, hints, flexible, optional=False))
-            )
-            continue
-        code = _get_struct_format_code(field, hints)
-        if code is not None:
-            run.append((field.name, code))
-            continue
-        steps += _build_numeric_fields_writers(run)
-        run = []
-        steps.append((_build_value_writer(field, hints, flexible), field.name))
-    steps += _build_numeric_fields_writers(run)
-    if tagged:
-        steps.append((_build_tagged_fields_writer(sorted(tagged, key=lambda t: t[0])), None))
-    return _combine_field_writers(tuple(steps), b"\0" if flexible and not tagged else b"")
+            encode = _build_value_encoder(field, hints, flexible, optional=False)
+            tagged[tag] = field.name, field.default, encode
+    encode_tags = _build_tags_encoder(tagged) if tagged else None
+    no_tags = b"\0" if flexible else b""
+
+    def encode_struct(entity: Any) -> bytes:
+        values = map(getattr, repeat(entity), names)
+        return b"".join(map(call, encoders, values)) + (encode_tags(entity) if encode_tags else no_tags)
+
+    return encode_struct
 
 
-def _combine_field_writers(steps: tuple[_Step, ...], empty_tags: bytes) -> Writer:
-    if len(steps) == 1 and steps[0][1] is None and not empty_tags:
-        return steps[0][0]
+def _build_tags_encoder(tagged: dict[int, tuple[str, Any, _Encoder]]) -> _Encoder:
+    """Return the encoder of a struct's tagged fields, given the name, default and encoder for each tag."""
+    in_order = sorted(tagged.items())
 
-    def write_all_fields(out: bytearray, entity: Any) -> None:
-        for write, name in steps:
-            write(out, entity if name is None else getattr(entity, name))
-        out += empty_tags
-
-    return write_all_fields
-
-
-def _get_struct_format_code(field: dataclasses.Field[Any], hints: dict[str, Any]) -> str | None:
-    """Return the `struct` format code of a non-nullable numeric field, or None for any other field."""
-    if typing.get_args(hints[field.name]):
-        return None
-    return _FIXED.get(field.metadata.get("kafka_type", ""))
-
-
-def _build_numeric_fields_writers(run: list[tuple[str, str]]) -> list[_Step]:
-    if not run:
-        return []
-    pack = struct.Struct(">" + "".join(code for _, code in run)).pack
-    get = attrgetter(*(name for name, _ in run))
-    if len(run) == 1:
-        return [(lambda out, entity: out.extend(pack(get(entity))), None)]
-    return [(lambda out, entity: out.extend(pack(*get(entity))), None)]
-
-
-def _build_tagged_fields_writer(tagged: list[tuple[int, str, Any, Writer]]) -> Writer:
-    def write_tagged_fields(out: bytearray, entity: Any) -> None:
-        count, written = 0, bytearray()
-        for tag, name, default, write in tagged:
+    def encode_tags(entity: Any) -> bytes:
+        present = []
+        for tag, (name, default, encode) in in_order:
             value = getattr(entity, name)
-            if value is default or value == default:
-                continue
-            body = bytearray()
-            write(body, value)
-            written += encode_unsigned_varint(tag)
-            written += encode_unsigned_varint(len(body))
-            written += body
-            count += 1
-        out += encode_unsigned_varint(count)
-        out += written
+            if value is not default and value != default:
+                body = encode(value)
+                present.append(encode_unsigned_varint(tag) + encode_unsigned_varint(len(body)) + body)
+        return encode_unsigned_varint(len(present)) + b"".join(present)
 
-    return write_tagged_fields
+    return encode_tags
 
 
-def _build_value_writer(
+def _build_value_encoder(
     field: dataclasses.Field[Any], hints: dict[str, Any], flexible: bool, *, optional: bool | None = None
-) -> Writer:
+) -> _Encoder:
     hint: Any = hints[field.name]
     arguments = typing.get_args(hint)
     if type(None) in arguments and typing.get_origin(hint) is not tuple:
@@ -164,125 +133,86 @@ def _build_value_writer(
             raise _UnsupportedFieldError
         (hint,) = rest
         optional = True if optional is None else optional
+
     kafka_type = field.metadata.get("kafka_type", "")
     if typing.get_origin(hint) is tuple:
         element: Any = typing.get_args(hint)[0]
         if dataclasses.is_dataclass(element):
             nested: Any = element
-            return _build_array_writer(_build_struct_writer(nested), flexible)
-        code = _FIXED.get(kafka_type)
-        if code is not None:
-            return _build_number_array_writer(code, flexible)
-        return _build_array_writer(_build_primitive_writer(kafka_type, flexible, optional=False), flexible)
+            return _build_array_encoder(_build_struct_encoder(nested), flexible)
+        return _build_array_encoder(_get_primitive_encoder(kafka_type, flexible, optional=False), flexible)
     if dataclasses.is_dataclass(hint):
         entity: Any = hint
-        return (
-            _build_nullable_struct_writer(_build_struct_writer(entity))
-            if optional
-            else _build_struct_writer(entity)
-        )
-    return _build_primitive_writer(kafka_type, flexible, optional=bool(optional))
+        encode = _build_struct_encoder(entity)
+        if optional:
+            # A nullable struct begins with a byte that says whether it is present (KIP-893).
+            return lambda value: b"\xff" if value is None else b"\1" + encode(value)
+        return encode
+    return _get_primitive_encoder(kafka_type, flexible, optional=bool(optional))
 
 
-def _build_nullable_struct_writer(write: Writer) -> Writer:
-    """Wrap a struct writer so that it first writes the presence byte of a nullable struct (KIP-893)."""
-
-    def write_nullable_struct(out: bytearray, entity: Any) -> None:
-        if entity is None:
-            out.append(0xFF)
-        else:
-            out.append(1)
-            write(out, entity)
-
-    return write_nullable_struct
-
-
-def _build_array_writer(write: Writer, flexible: bool) -> Writer:
-    def write_array(out: bytearray, items: Any) -> None:
+def _build_array_encoder(encode: _Encoder, flexible: bool) -> _Encoder:
+    def encode_array(items: Any) -> bytes:
         if items is None:
-            out += b"\0" if flexible else _INT32.pack(-1)
-            return
-        out += encode_unsigned_varint(len(items) + 1) if flexible else _INT32.pack(len(items))
-        for item in items:
-            write(out, item)
+            return b"\0" if flexible else _INT32.pack(-1)
+        length = encode_unsigned_varint(len(items) + 1) if flexible else _INT32.pack(len(items))
+        return length + b"".join(map(encode, items))
 
-    return write_array
+    return encode_array
 
 
-def _build_number_array_writer(code: str, flexible: bool) -> Writer:
-    def write_numbers(out: bytearray, items: Any) -> None:
-        if items is None:
-            out += b"\0" if flexible else _INT32.pack(-1)
-            return
-        out += encode_unsigned_varint(len(items) + 1) if flexible else _INT32.pack(len(items))
-        out += struct.pack(f">{len(items)}{code}", *items)
-
-    return write_numbers
-
-
-def _build_primitive_writer(kafka_type: str, flexible: bool, *, optional: bool) -> Writer:
+def _get_primitive_encoder(kafka_type: str, flexible: bool, *, optional: bool) -> _Encoder:
     match kafka_type:
         case "string":
-            return _write_compact_string if flexible else _write_non_compact_string
+            return _encode_compact_string if flexible else _encode_string
         case "bytes" | "records":
-            return _write_compact_bytes if flexible else _write_non_compact_bytes
+            return _encode_compact_bytes if flexible else _encode_bytes
         case "uuid":
-            return _write_uuid
+            return _encode_uuid
         case "timedelta_i32" if not optional:
-            return _write_milliseconds_int32
+            return _encode_milliseconds_int32
         case "timedelta_i64" if not optional:
-            return _write_milliseconds_int64
+            return _encode_milliseconds_int64
         case "datetime_i64":
-            return _write_timestamp
+            return _encode_timestamp
     if kafka_type in _FIXED and not optional:
-        pack = struct.Struct(">" + _FIXED[kafka_type]).pack
-        return lambda out, value: out.extend(pack(value))
+        return struct.Struct(">" + _FIXED[kafka_type]).pack
     raise _UnsupportedFieldError
 
 
-def _write_compact_string(out: bytearray, value: str | None) -> None:
+@lru_cache(maxsize=1_024)
+def _encode_compact_string(value: str | None) -> bytes:
+    return _encode_compact_bytes(None if value is None else value.encode())
+
+
+@lru_cache(maxsize=1_024)
+def _encode_string(value: str | None) -> bytes:
     if value is None:
-        out.append(0)
-        return
+        return _INT16.pack(-1)
     encoded = value.encode()
-    out += encode_unsigned_varint(len(encoded) + 1)
-    out += encoded
+    return _INT16.pack(len(encoded)) + encoded
 
 
-def _write_non_compact_string(out: bytearray, value: str | None) -> None:
-    if value is None:
-        out += b"\xff\xff"
-        return
-    encoded = value.encode()
-    out += _INT16.pack(len(encoded))
-    out += encoded
+def _encode_compact_bytes(value: bytes | None) -> bytes:
+    return b"\0" if value is None else encode_unsigned_varint(len(value) + 1) + value
 
 
-def _write_compact_bytes(out: bytearray, value: bytes | None) -> None:
-    if value is None:
-        out.append(0)
-        return
-    out += encode_unsigned_varint(len(value) + 1)
-    out += value
+def _encode_bytes(value: bytes | None) -> bytes:
+    return _INT32.pack(-1) if value is None else _INT32.pack(len(value)) + value
 
 
-def _write_non_compact_bytes(out: bytearray, value: bytes | None) -> None:
-    out += _INT32.pack(-1 if value is None else len(value))
-    if value is not None:
-        out += value
+def _encode_uuid(value: uuid.UUID | None) -> bytes:
+    return _NO_UUID if value is None else value.bytes
 
 
-def _write_uuid(out: bytearray, value: uuid.UUID | None) -> None:
-    out += _NO_UUID if value is None else value.bytes
+@lru_cache(maxsize=64)
+def _encode_milliseconds_int32(value: datetime.timedelta) -> bytes:
+    return _INT32.pack(round(value.total_seconds() * 1000))
 
 
-def _write_milliseconds_int32(out: bytearray, value: datetime.timedelta) -> None:
-    out += _INT32.pack(round(value.total_seconds() * 1000))
+def _encode_milliseconds_int64(value: datetime.timedelta) -> bytes:
+    return _INT64.pack(round(value.total_seconds() * 1000))
 
 
-def _write_milliseconds_int64(out: bytearray, value: datetime.timedelta) -> None:
-    out += _INT64.pack(round(value.total_seconds() * 1000))
-
-
-def _write_timestamp(out: bytearray, value: datetime.datetime | None) -> None:
-    out += _INT64.pack(-1 if value is None else round(value.timestamp() * 1000))
+def _encode_timestamp(value: datetime.datetime | None) -> bytes:
+    return _INT64.pack(-1 if value is None else round(value.timestamp() * 1000))

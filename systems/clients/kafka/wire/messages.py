@@ -15,12 +15,13 @@ import struct
 import typing
 import uuid
 from collections.abc import Callable, Mapping
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from typing import Any
 
 from kio.index import load_request_schema, load_response_schema
 from kio.static.primitive import i32Timedelta
 
+from .array_lengths import get_field_types
 from .frames import Encoded
 
 _INT32 = struct.Struct(">i")
@@ -57,6 +58,7 @@ def build_request(api_key: int, version: int, /, **fields: Any) -> Any:
     return _build_message(_request_schema(api_key, version), fields)
 
 
+@lru_cache(maxsize=64)
 def to_kio_duration(value: int) -> Any:
     """Convert milliseconds to kio's duration type."""
     return i32Timedelta.parse(datetime.timedelta(milliseconds=value))
@@ -94,7 +96,7 @@ def _build_message(schema: Any, fields: Mapping[str, Any]) -> Any:
 
 @cache
 def _get_field_converters(schema: Any) -> dict[str, Callable[[Any], Any] | None]:
-    hints = typing.get_type_hints(schema)
+    hints = get_field_types(schema)
     return {f.name: _build_field_converter(hints[f.name]) for f in dataclasses.fields(schema)}
 
 

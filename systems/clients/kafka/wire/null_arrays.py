@@ -7,6 +7,8 @@ import typing
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from .array_lengths import get_field_types
+
 Check = Callable[[Any], str | None]
 
 
@@ -45,7 +47,7 @@ def build_null_finder(schema: Any) -> Check | None:
 
 
 def _list_array_fields(schema: Any) -> list[_ArrayField]:
-    hints = typing.get_type_hints(schema)
+    hints = get_field_types(schema)
     found = []
     for field in dataclasses.fields(schema):
         hint = hints[field.name]
