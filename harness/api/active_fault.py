@@ -186,15 +186,15 @@ class ActiveFault:
         return Evidence(True)
 
     async def _wait_until_node_is_listening(self, node: str, listens: Awaitable[Evidence]) -> Evidence:
+        """Return the evidence of a restart. A failure that the run has caused or handles does not count."""
         evidence = await listens
-        if evidence.verified is False and (
-            self.site.is_node_down(node) or not self.site.should_node_be_running(node)
-        ):
+        if evidence.verified is not False:
+            return evidence
+        if self.site.is_node_down(node) or not self.site.should_node_be_running(node):
             return Evidence(True, f"{node} was hit by another fault before it started listening")
-        excused = self.site.faults_affecting("excused", node)
-        if evidence.verified is False and excused and not self.cluster.running(node):
+        if self.site.faults_affecting("excused", node) and not self.cluster.running(node):
             return Evidence(True, f"{node} exited because of another fault before it started listening")
-        if evidence.verified is False and self.site.restarts_exited_nodes and not self.cluster.running(node):
+        if self.site.restarts_exited_nodes and not self.cluster.running(node):
             return Evidence(True, f"{node} was started, but exited")
         return evidence
 
@@ -234,19 +234,25 @@ def combine_fault_effect_evidence(evidence: Iterable[Evidence]) -> Evidence:
     Inconclusive inputs for which the fault had nothing to interrupt are ignored unless there are no others.
     Details are joined without duplicates.
     """
-    everything = list(evidence)
-    all_evidence = [e for e in everything if e.verified is not None or e.felt is not False] or everything
-    felt = {e.felt for e in everything}
-    if any(e.verified is False for e in all_evidence):
-        verified: bool | None = False
-    elif all(e.verified is True for e in all_evidence):
+    observations = list(evidence)
+    relevant = [seen for seen in observations if seen.verified is not None or seen.felt is not False]
+    relevant = relevant or observations
+
+    verified: bool | None = None
+    if any(seen.verified is False for seen in relevant):
+        verified = False
+    elif all(seen.verified is True for seen in relevant):
         verified = True
-    else:
-        verified = None
+
+    # The fault was felt if it was felt anywhere.
+    measured = [seen.felt for seen in observations if seen.felt is not None]
+    felt = any(measured) if measured else None
+
+    details = dict.fromkeys(seen.detail for seen in relevant if seen.detail)
     return Evidence(
         verified,
-        "; ".join(dict.fromkeys(e.detail for e in all_evidence if e.detail)),
-        felt=True if True in felt else False if False in felt else None,
-        files=tuple(file for e in everything for file in e.files),
-        torn_write=any(e.torn_write for e in everything),
+        "; ".join(details),
+        felt=felt,
+        files=tuple(file for seen in observations for file in seen.files),
+        torn_write=any(seen.torn_write for seen in observations),
     )

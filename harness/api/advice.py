@@ -41,22 +41,19 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def describe(self) -> str:
         """Return the step with its command and all its warnings as one line."""
-        unknown = [each for each in self.only_if if each.holds is None]
+        unknown = [condition for condition in self.only_if if condition.holds is None]
         conditions = " and ".join(
-            f"{each.text} (check: {each.check})" if each.check else each.text for each in unknown
+            f"{condition.text} (check: {condition.check})" if condition.check else condition.text
+            for condition in unknown
         )
-        return "; ".join(
-            filter(
-                None,
-                (
-                    f"only if {conditions}: {self.text}" if conditions else self.text,
-                    self.command and f"run: {self.command}",
-                    "this cannot be undone" if self.irreversible else "",
-                    self.cost and f"cost: {self.cost}",
-                    self.wait_until and f"then wait until {self.wait_until}",
-                ),
-            )
+        parts = (
+            f"only if {conditions}: {self.text}" if conditions else self.text,
+            self.command and f"run: {self.command}",
+            "this cannot be undone" if self.irreversible else "",
+            self.cost and f"cost: {self.cost}",
+            self.wait_until and f"then wait until {self.wait_until}",
         )
+        return "; ".join(filter(None, parts))
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -141,8 +138,8 @@ class StepRow(Step, frozen=True, kw_only=True, forbid_unknown_fields=True):
             change=self.change,
             command=fill_command(self.command),
             only_if=tuple(
-                Precondition(text=fill(each.text), check=fill_command(each.check), holds=holds.get(each.name))
-                for each in self.only_if
+                Precondition(text=fill(row.text), check=fill_command(row.check), holds=holds.get(row.name))
+                for row in self.only_if
             ),
             wait_until=fill(self.wait_until),
             cost=fill(self.cost),

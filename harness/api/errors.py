@@ -97,8 +97,11 @@ def make_unknown_name_error(kind: str, given: str, known: Iterable[str]) -> User
         hint = hint or explain_unknown_setting(given, names)
     elif not hint and (near := difflib.get_close_matches(given, names, n=1, cutoff=0.5)):
         hint = f"did you mean '{near[0]}'?"
+
     if len(names) <= MAX_LISTED_NAMES or not (hint or kind in LIST_COMMANDS):
-        every = f"known: {', '.join(names)}"
+        listing = f"known: {', '.join(names)}"
+    elif hint:
+        listing = ""
     else:
-        every = "" if hint else f"`{LIST_COMMANDS[kind]}` lists the valid names"
-    return UserError(f"unknown {kind} '{given}': {' '.join(filter(None, (hint, every)))}")
+        listing = f"`{LIST_COMMANDS[kind]}` lists the valid names"
+    return UserError(f"unknown {kind} '{given}': {' '.join(filter(None, (hint, listing)))}")

@@ -403,12 +403,14 @@ def describe_events(
     only for the subjects in `details`.
     """
     kinds = _load_event_classes(system)
-    about = {kind: each.about for kind, each in kinds.items() if each.per_request}
-    return [
-        _attach_description(event, decode_event(event, kinds))
-        for event in events
-        if event.kind not in about or (details and event.fields.get(about[event.kind]) in details)
-    ]
+    subject_fields = {kind: declared.about for kind, declared in kinds.items() if declared.per_request}
+
+    def is_wanted(event: NodeEvent) -> bool:
+        if event.kind not in subject_fields:
+            return True
+        return bool(details) and event.fields.get(subject_fields[event.kind]) in details
+
+    return [_attach_description(event, decode_event(event, kinds)) for event in events if is_wanted(event)]
 
 
 def decode_events(system: str, events: Iterable[NodeEvent]) -> Iterator[tuple[NodeEvent, Event]]:

@@ -296,12 +296,12 @@ class FaultKind:
         claims = fault.site.faults_affecting(self.claim or self.name, place)
         left = [wanted for position, wanted in claims.items() if position != fault.position]
         try:
-            lifted = self.check_already_applied(place, list(claims.values()), left) or await self.apply(
-                fault, place, left
-            )
+            unchanged = self.check_already_applied(place, list(claims.values()), left)
+            lifted = unchanged or await self.apply(fault, place, left)
         finally:
             claims.pop(fault.position, None)
             fault.site.faults_affecting("excused", place).pop(fault.position, None)
+
         if fault.site.pop_pending_node_restart(place):
             return combine_fault_effect_evidence([lifted, await fault.restart(place)])
         return lifted

@@ -146,17 +146,22 @@ class Rate(_GeneratorWrapper):
         """Maps each slot whose last operation did not succeed to its number of consecutive failures."""
 
     def next(self, context: Context) -> Invocation | Wait | None:
+        """Return the inner generator's operation if an arrival is due, or else the time to wait for one."""
         now = context.now_ms
         if self._unthrottled:
             due = self._asleep_ms.get(context.slot, now)
             return Wait(due - now) if now < due else self._inner.next(context)
+
         self._asleep_ms.pop(context.slot, None)
         if now < self._arrivals_ms[0]:
             self._asleep_ms[context.slot] = due = self._find_next_free_start_time(now, context.random)
             return Wait(due - now)
+
+        # Only an operation uses up the arrival.
         answer = self._inner.next(context)
         if answer is not None and not isinstance(answer, Wait):
             self._generate_poisson_arrival_times(2, context.random)
+            # If the clients have fallen behind, postpone the other arrivals, so that no burst follows.
             late = now - max(self._mean_ms, context.slack_ms) - self._arrivals_ms.popleft()
             if late > 0:
                 self._arrivals_ms = deque(at + late for at in self._arrivals_ms)

@@ -110,34 +110,35 @@ def load(group: Group, name: str) -> Any:
     """
     if group == "systems" and is_adapter_file_path(name):
         return resolve_name(TOML_SYSTEM)(Path(name))
-    module, _, wanted = BASES[group].partition(".")
-    kind = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", wanted).lower()
+
+    module, _, base_name = BASES[group].partition(".")
+    noun = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", base_name).lower()  # `FaultKind` becomes "fault kind".
     points = _get_entry_points(group)
     if name not in points:
         if group == "workloads" and (users := _list_workloads_of_checker(name)):
             raise UserError(f"unknown workload '{name}', which is a checker: did you mean {users}?")
-        raise make_unknown_name_error(kind, name, points)
-    place = f"{kind} '{name}' is registered as {points[name].value}"
-    base: type = getattr(import_module(f"chaos_harness.harness.api.{module}"), wanted)
+        raise make_unknown_name_error(noun, name, points)
+
+    place = f"{noun} '{name}' is registered as {points[name].value}"
+    base: type = getattr(import_module(f"chaos_harness.harness.api.{module}"), base_name)
     try:
         with _limit_blas_threads():
             factory = points[name].load()
-        made = factory if inspect.isabstract(factory) else factory()
+        # An abstract class has no instances. It is kept, so that the error below can name what it lacks.
+        plugin = factory if inspect.isabstract(factory) else factory()
     except UserError:
         raise
     except Exception as error:
         raise UserError(f"{place} but cannot be loaded: {_format_plugin_load_error(error)}") from error
-    own = made if isinstance(made, type) else type(made)
+
+    # A plug-in need not inherit from the base class, as long as it has the required members.
+    own = plugin if isinstance(plugin, type) else type(plugin)
     if base not in own.__mro__:
         adopt_old_overrides(own, base)
-    lacking = [
-        member
-        for member in _list_members_plugin_must_define(own, base)
-        if not _does_plugin_implement_member(made, member)
-    ]
-    if lacking:
-        raise UserError(f"{place}, which lacks {', '.join(lacking)}: see chaos_harness.{wanted}")
-    return copy_missing_members(made, base)
+    required = _list_members_plugin_must_define(own, base)
+    if lacking := [member for member in required if not _does_plugin_implement_member(plugin, member)]:
+        raise UserError(f"{place}, which lacks {', '.join(lacking)}: see chaos_harness.{base_name}")
+    return copy_missing_members(plugin, base)
 
 
 def _list_workloads_of_checker(name: str) -> str:

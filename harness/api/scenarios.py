@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Literal
 
@@ -70,23 +70,34 @@ def assign_anomalies_to_scenarios(
     passes.
     """
     ran = [result for result in results if result.runs]
-    found: dict[str, Counter[str]] = {result.name: Counter() for result in ran}
-    unplaced = failed_early = any(check.measures.get(WARM_UP_FAILURE) for check in checks)
+    failed_early = any(check.measures.get(WARM_UP_FAILURE) for check in checks)
+
+    found: dict[str, Counter[str]] = defaultdict(Counter)
+    has_unplaced = False
     for anomaly in violations:
-        counts = anomaly.data.get(SCENARIOS_KEY) or {}
-        stalled = [result.name for result in ran if result.stalled]
-        if not counts and stalled and anomaly.name in STALL_ANOMALIES:
-            counts = {stalled[0]: anomaly.affected}
+        counts = _count_by_scenario(anomaly, ran)
         if not counts:
             # The faults in the explanation of one occurrence say nothing about the other occurrences.
-            unplaced = True
+            has_unplaced = True
             involved = [result.name for result in ran if set(result.faults) & set(anomaly.faults)]
             counts = {involved[0]: 1} if len(involved) == 1 else {}
         for name, count in counts.items():
-            found.setdefault(name, Counter())[anomaly.name] += count
+            found[name][anomaly.name] += count
+
     for result in ran:
         result.anomalies = dict(found[result.name])
         if result.anomalies or (failed_early and result.name == WARM_UP):
             result.status = "failed"
+        elif result.reason or failed_early or has_unplaced:
+            result.status = "inconclusive"
         else:
-            result.status = "inconclusive" if result.reason or unplaced else "passed"
+            result.status = "passed"
+
+
+def _count_by_scenario(anomaly: Anomaly, ran: Sequence[ScenarioResult]) -> dict[str, int]:
+    """Return how often the anomaly occurred in each scenario, or nothing if that is unknown."""
+    counts: dict[str, int] = anomaly.data.get(SCENARIOS_KEY) or {}
+    stalled = [result.name for result in ran if result.stalled]
+    if not counts and stalled and anomaly.name in STALL_ANOMALIES:
+        return {stalled[0]: anomaly.affected}
+    return counts

@@ -305,15 +305,15 @@ def _choose_subject(function: str, topology: Topology, rng: random.Random) -> st
 def _select_by_function(
     function: str, argument: str | None, topology: Topology, view: ClusterView, rng: random.Random
 ) -> Sequence[str]:
+    """Return the nodes that a function such as `leader` matches, or a random candidate if that is unknown."""
     if argument is None:
         argument = _choose_subject(function, topology, rng)
     try:
         return view.select(function, argument)
     except RoleUnknownError as error:
         names = [node.name for node in topology.founders]
-        return _pick_random_nodes(
-            "one-of", [name for name in names if name in error.candidates] or names, rng
-        )
+        candidates = [name for name in names if name in error.candidates]
+        return _pick_random_nodes("one-of", candidates or names, rng)
     except KeyError:
         raise UserError(
             f"selector function '{function}' is not supported by this system; supported: "

@@ -216,9 +216,9 @@ def list_user_settable_spec_fields(kind: type[Spec]) -> tuple[Field, ...]:
     found: dict[str, Field] = {}
     for base in reversed(kind.__mro__[: kind.__mro__.index(Spec) + 1]):
         for name, hint in get_type_hints(base, include_extras=True).items():
-            annotations = [m for m in getattr(hint, "__metadata__", ()) if isinstance(m, OptionInfo)]
-            if not annotations and name in found:
-                annotations = [asked] if (asked := found[name].asked) else []
-            if name in kind.__struct_fields__ and name not in DERIVED_FIELDS:
-                found[name] = Field(name, hint, annotations[0] if annotations else None)
+            if name not in kind.__struct_fields__ or name in DERIVED_FIELDS:
+                continue
+            own = (extra for extra in getattr(hint, "__metadata__", ()) if isinstance(extra, OptionInfo))
+            inherited = found[name].asked if name in found else None
+            found[name] = Field(name, hint, next(own, inherited))
     return tuple(found.values())

@@ -78,17 +78,19 @@ def load_releases(package: str, name: str, entries: Iterable[Entry]) -> Releases
     releases = read_catalogue_file(path).releases
     if releases is None:
         raise ValueError(f"{path}: [releases] is missing")
-    tests = {entry.name: entry.directed for entry in entries}
+
     table = path.with_stem("workarounds")
     workarounds = read_catalogue_file(table).workarounds if table.exists() else ()
-    known = {each.name for each in releases.differences}
-    if unknown := [name for each in workarounds for name in each.flaws if name not in known]:
+    known = {difference.name for difference in releases.differences}
+    if unknown := [name for workaround in workarounds for name in workaround.flaws if name not in known]:
         raise ValueError(f"{table}: {path.name} has no flaw named {unknown[0]}")
-    differences = tuple(
-        _add_workarounds(msgspec.structs.replace(each, test=each.test or tests.get(each.name)), workarounds)
-        for each in releases.differences
-    )
-    return msgspec.structs.replace(releases, differences=differences)
+
+    tests = {entry.name: entry.directed for entry in entries}
+    differences = []
+    for difference in releases.differences:
+        tested = msgspec.structs.replace(difference, test=difference.test or tests.get(difference.name))
+        differences.append(_add_workarounds(tested, workarounds))
+    return msgspec.structs.replace(releases, differences=tuple(differences))
 
 
 def _add_workarounds(difference: Difference, workarounds: Iterable[Workaround]) -> Difference:
@@ -103,6 +105,8 @@ def _add_workarounds(difference: Difference, workarounds: Iterable[Workaround]) 
 def read_catalogue_file(path: Path) -> CatalogueFile:
     """Read and validate one file. Raises `ValueError` for a wrong type, or an unknown key or reference."""
     tables = dict(_parse(path))
+
+    # Expand the references and short forms of the file, so that the tables have the declared types.
     shared = tables.get("shared", {})
     settings = {name: _merge_settings(value, path) for name, value in shared.get("settings", {}).items()}
     tables["shared"] = shared | {"settings": settings}
@@ -111,10 +115,11 @@ def read_catalogue_file(path: Path) -> CatalogueFile:
         bug: _resolve_test(test, path) for bug, test in tables.get("schedules", {}).items()
     }
     if releases := tables.get("releases"):
-        differences = [_resolve_test(each, path) for each in releases.get("differences", [])]
+        differences = [_resolve_test(row, path) for row in releases.get("differences", [])]
         tables["releases"] = releases | {"differences": differences}
-    tables["hazards"] = [_resolve_test(each, path) for each in tables.get("hazards", [])]
-    tables["workarounds"] = [_list_preconditions(each) for each in tables.get("workarounds", [])]
+    tables["hazards"] = [_resolve_test(row, path) for row in tables.get("hazards", [])]
+    tables["workarounds"] = [_list_preconditions(row) for row in tables.get("workarounds", [])]
+
     try:
         return msgspec.convert(tables, CatalogueFile)
     except msgspec.ValidationError as error:

@@ -190,31 +190,38 @@ class ClientActivity:
         self.failed_calls: list[tuple[int, FailedCall]] = []
         self._deduplicated: set[tuple[str, int, int]] = set()
         self.truncations: list[NodeEvent] = []
+
         instances: dict[str, str] = {}
         for event in events:
+            self._note_state(event)
             if event.kind == CLIENT_HOST:
                 instances[event.fields["address"]] = event.fields["client"]
-            if event.kind == TRUNCATED:
-                self.truncations.append(event)
-            if event.kind == DEDUPLICATED:
-                fields = event.fields
-                self._deduplicated.add((fields["partition"], fields["producer_id"], fields["offset"]))
-            if event.kind == FAILED_CALL:
-                self.failed_calls.append((event.time, msgspec.convert(event.fields, FailedCall)))
-            if event.kind == TRANSACTION and event.fields["state"] in DECIDED:
-                ends = self._ends.setdefault(event.fields["producer_id"], [])
-                ends.append((event.time, DECIDED[event.fields["state"]]))
-            if event.kind == GENERATION:
-                self._members[event.fields["group"]] = len(event.fields["members"])
-                self.dealt.append((event.time, event.fields["group"]))
-            if event.kind not in KINDS:
-                continue
-            peer = event.fields.get("peer", "")
-            instance = instances.get(peer) or instances.get(peer.rpartition(":")[0])
-            fields = {**event.fields, "instance": instance} if instance else event.fields
-            deed = msgspec.convert(fields, KINDS[event.kind])
-            if HARNESS.fullmatch(deed.client) is None:
-                self.deeds.append((event.time, deed))
+            if event.kind in KINDS:
+                self._note_request(event, instances)
+
+    def _note_state(self, event: NodeEvent) -> None:
+        """Record an event about the logs, transactions or groups, or about a failed call to a sink."""
+        fields = event.fields
+        if event.kind == TRUNCATED:
+            self.truncations.append(event)
+        elif event.kind == DEDUPLICATED:
+            self._deduplicated.add((fields["partition"], fields["producer_id"], fields["offset"]))
+        elif event.kind == FAILED_CALL:
+            self.failed_calls.append((event.time, msgspec.convert(fields, FailedCall)))
+        elif event.kind == TRANSACTION and fields["state"] in DECIDED:
+            self._ends.setdefault(fields["producer_id"], []).append((event.time, DECIDED[fields["state"]]))
+        elif event.kind == GENERATION:
+            self._members[fields["group"]] = len(fields["members"])
+            self.dealt.append((event.time, fields["group"]))
+
+    def _note_request(self, event: NodeEvent, instances: Mapping[str, str]) -> None:
+        """Record what a client did, unless it is the harness. `instances` maps addresses to instances."""
+        peer = event.fields.get("peer", "")
+        instance = instances.get(peer) or instances.get(peer.rpartition(":")[0])
+        fields = {**event.fields, "instance": instance} if instance else event.fields
+        deed = msgspec.convert(fields, KINDS[event.kind])
+        if HARNESS.fullmatch(deed.client) is None:
+            self.deeds.append((event.time, deed))
 
     def iter_events_of_type(self, kind: type[T]) -> Iterator[tuple[int, T]]:
         return ((time, deed) for time, deed in self.deeds if isinstance(deed, kind))
@@ -271,9 +278,11 @@ class ClientActivity:
         """Describe the first request that a broker refused for its version, optionally of one API, and
         suggest a cluster that serves it. Return an empty string if there is none.
         """
-        refused = next((each for _, each in self.iter_events_of_type(Refused) if api in ("", each.api)), None)
+        refusals = (refusal for _, refusal in self.iter_events_of_type(Refused) if api in ("", refusal.api))
+        refused = next(refusals, None)
         if refused is None:
             return ""
+
         request = (
             f"the bundled broker refused {refused.api} version {refused.version} from "
             f"client '{refused.client}'"
@@ -296,20 +305,12 @@ class ClientActivity:
         """Return True if a consumer made this offset commit just before a rebalance took some of the
         committed partitions away from it.
         """
-        at = next(time for time, other in self.iter_events_of_type(Committed) if other is commit)
-        after = next(
-            (
-                each
-                for each in self.iter_events_of_type(PartitionsAssigned)
-                if each[0] >= at and each[1].member == commit.member
-            ),
-            None,
-        )
-        return (
-            after is not None
-            and after[0] - at < REVOKE_WINDOW_NS
-            and not commit.offsets.keys() <= {*after[1].partitions}
-        )
+        committed_at = next(time for time, other in self.iter_events_of_type(Committed) if other is commit)
+        for time, assignment in self.iter_events_of_type(PartitionsAssigned):
+            if time >= committed_at and assignment.member == commit.member:
+                has_kept_all = commit.offsets.keys() <= set(assignment.partitions)
+                return time - committed_at < REVOKE_WINDOW_NS and not has_kept_all
+        return False
 
     @cached_property
     def partition_read_start_events(self) -> list[tuple[int, Read]]:
@@ -318,28 +319,31 @@ class ClientActivity:
         Brokers do not report a start if an instance is reassigned a partition that it had before. Those
         starts are inferred from the committed offset.
         """
-        reads = [(time, read) for time, read in self.iter_events_of_type(Read)]
+        reported = list(self.iter_events_of_type(Read))
+
+        def is_reported(assigned_at: int, start: Read) -> bool:
+            return any(
+                0 <= time - assigned_at < SOON_NS
+                and (read.partition, read.offset) == (start.partition, start.offset)
+                for time, read in reported
+            )
+
+        inferred = [(time, read) for time, read in self._infer_starts() if not is_reported(time, read)]
+        return sorted((*reported, *inferred), key=lambda start: start[0])
+
+    def _infer_starts(self) -> Iterator[tuple[int, Read]]:
+        """Yield a start at the committed offset, if any, for each partition that a member newly gets."""
         committed: dict[tuple[str, str], int] = {}
         owned: dict[str, Collection[str]] = {}
-        dealt = []
         for time, deed in self.deeds:
             if isinstance(deed, Committed) and deed.producer_id < 0:
                 committed |= {(deed.group, name): offset for name, offset in deed.offsets.items()}
             if isinstance(deed, PartitionsAssigned):
                 for name in deed.partitions:
                     if name not in owned.get(deed.member, ()) and (deed.group, name) in committed:
-                        read = Read(name, deed.client, committed[deed.group, name], False, True)
-                        dealt.append((time, read))
+                        offset = committed[deed.group, name]
+                        yield time, Read(name, deed.client, offset, committed=False, again=True)
                 owned[deed.member] = deed.partitions
-        starts = [
-            (time, read)
-            for time, read in dealt
-            if not any(
-                0 <= at - time < SOON_NS and (one.partition, one.offset) == (read.partition, read.offset)
-                for at, one in reads
-            )
-        ]
-        return sorted((*reads, *starts), key=lambda begun: begun[0])
 
     def committing_groups(self) -> list[str]:
         """Return the groups that committed offsets, in order of first commit.

@@ -88,6 +88,8 @@ def report_if_bug(error: BaseException, *, library: str = "") -> None:
     # Libraries derive their errors from RuntimeError.
     if isinstance(error, OSError) or not (isinstance(error, _BUGS) or type(error) is RuntimeError):
         return
+
+    # The outermost frame of a system or an adapter shows whose client raised the exception.
     modules = [str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_tb(error.__traceback__)]
     owners = (
         name for name in modules if name.startswith((f"{_PACKAGE}.systems", f"{_PACKAGE}.harness.adapters"))

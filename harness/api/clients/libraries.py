@@ -26,6 +26,7 @@ def check_versions(*modules: str) -> None:
 
 @cache
 def _find_problem(name: str) -> str:
+    """Return a message if the installed version of a library is outside the range that chaos caps it to."""
     from packaging.specifiers import SpecifierSet
 
     try:

@@ -77,12 +77,14 @@ def generate_secrets(system: object, config: Mapping[str, Any]) -> dict[str, str
     """
     if AUTH.name not in config and _is_bundled(system):
         return {}
+
     entries = {PEER_SECRET_KEY: secrets.token_hex(16)}
     if config.get(AUTH.name) == REQUIRED:
         entries[PASSWORD_KEY] = os.environ.get(PASSWORD_VARIABLE) or secrets.token_hex(16)
         if not _PASSWORD.fullmatch(entries[PASSWORD_KEY]):
             raise UserError(f"{PASSWORD_VARIABLE}: expected 12 to 64 letters, digits, hyphens or underscores")
-    if _reused:
+
+    if _reused:  # Within `reuse_secrets`, the first cluster's secrets win.
         entries = {key: _reused[-1].setdefault(key, secret) for key, secret in entries.items()}
     for secret in entries.values():
         register_secret_for_masking(secret)

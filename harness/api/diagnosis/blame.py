@@ -16,6 +16,7 @@ from itertools import zip_longest
 from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from .. import registry
 from ..anomalies import Cause, get_anomaly_definition
@@ -71,7 +72,7 @@ class _Permits(NamedTuple):
 
 
 def _drop_names(cost: Cost) -> Cost:
-    return msgspec.structs.replace(cost, permits=tuple(p for p in cost.permits if isinstance(p, Cause)))
+    return replace(cost, permits=tuple(p for p in cost.permits if isinstance(p, Cause)))
 
 
 def assign_blame_to_anomalies(
@@ -87,49 +88,71 @@ def assign_blame_to_anomalies(
     began later does not explain it.
     """
     allowed = read_names(context.config, ALLOWED)
-    found = tuple(msgspec.structs.replace(a, allowed=True) if a.name in allowed else a for a in anomalies)
+    found = [replace(anomaly, allowed=True) if anomaly.name in allowed else anomaly for anomaly in anomalies]
     if not found:
-        return found
+        return ()
+
+    explanations = _find_explanations(found, proven_at, history, context)
+    # A setting that is the only explanation of an anomaly has done harm in this run, so it is the likeliest
+    # cause of those that several permit.
+    harmful = {
+        costs[0].setting
+        for anomaly, costs in zip(found, explanations, strict=True)
+        if len(costs) == 1 and not anomaly.allowed
+    }
+
+    caused_by_client = read_names(context.config, BLAMED)
+    # The server supports no safe value of these settings, so what they permit during faults is no violation.
+    forced = read_names(context.config, FORCED) if history.injected_faults else ()
+    blamed = []
+    for anomaly, costs in zip(found, explanations, strict=True):
+        if any(cost.setting in forced for cost in costs):
+            anomaly = replace(anomaly, allowed=True)
+        if anomaly.name in caused_by_client:
+            blamed.append(replace(anomaly, blame=Blame.CLIENT))
+        else:
+            likeliest = min(costs, key=lambda cost: cost.setting not in harmful, default=None)
+            blamed.append(_blame(anomaly, likeliest))
+    return tuple(blamed)
+
+
+def _find_explanations(
+    anomalies: Sequence[Anomaly], proven_at: Sequence[int | None], history: History, context: CheckContext
+) -> list[list[Cost]]:
+    """Return for each anomaly the costs that can explain it, given the faults that began before its proof."""
     faults = history.injected_faults
     starts = [place for place, op in enumerate(faults) if op.type == "invoke" and op.f in fault_kinds()]
 
     @cache
-    def collect(count: int) -> _Permits:
+    def collect_permits_after(fault_count: int) -> _Permits:
         # The start of the next fault has no effect yet, and marks the end of the period.
-        past = History(faults[: starts[count] + 1]) if count < len(starts) else history
+        past = History(faults[: starts[fault_count] + 1]) if fault_count < len(starts) else history
         permits = _collect_permits(past, context)
         if context.foreign or _may_have_lost_data(past):
             return permits
-        return permits._replace(declared=tuple(c for c in permits.declared if not c.needs_data_loss))
+        return permits._replace(declared=tuple(cost for cost in permits.declared if not cost.needs_data_loss))
 
     def count_earlier_faults(time: int | None) -> int:
         return len(starts) if time is None else bisect_right(starts, time, key=lambda at: faults[at].time)
 
-    choices = [
-        _list_explanations(anomaly, collect(count_earlier_faults(time)).list_costs(anomaly))
-        for anomaly, time in zip_longest(found, proven_at)
+    explanations = []
+    for anomaly, time in zip_longest(anomalies, proven_at):
+        permits = collect_permits_after(count_earlier_faults(time))
+        explanations.append(_list_explanations(anomaly, permits.list_costs(anomaly)))
+    return _rule_out_lag(anomalies, explanations, history)
+
+
+def _rule_out_lag(
+    anomalies: Sequence[Anomaly], explanations: list[list[Cost]], history: History
+) -> list[list[Cost]]:
+    """Remove the lag of replicas as an explanation of what they returned in the final reads."""
+    if not any(cost.is_lag for costs in explanations for cost in costs):
+        return explanations
+    replica_reads = {op.index for op in history.ops if FINAL_AT in op.extra}
+    return [
+        [cost for cost in costs if not cost.is_lag or replica_reads.isdisjoint(anomaly.ops)]
+        for anomaly, costs in zip(anomalies, explanations, strict=True)
     ]
-    if any(cost.is_lag for costs in choices for cost in costs):
-        settled = {op.index for op in history.ops if FINAL_AT in op.extra}
-        choices = [
-            [cost for cost in costs if not cost.is_lag or settled.isdisjoint(anomaly.ops)]
-            for anomaly, costs in zip(found, choices, strict=True)
-        ]
-    # A setting that is the only explanation of an anomaly has done harm in this run, so it is the likeliest
-    # cause of those that several permit.
-    needed = {c[0].setting for a, c in zip(found, choices, strict=True) if len(c) == 1 and not a.allowed}
-    blamed = read_names(context.config, BLAMED)
-    forced = read_names(context.config, FORCED) if faults else ()
-    found = tuple(
-        msgspec.structs.replace(anomaly, allowed=True) if any(c.setting in forced for c in costs) else anomaly
-        for anomaly, costs in zip(found, choices, strict=True)
-    )
-    return tuple(
-        msgspec.structs.replace(anomaly, blame=Blame.CLIENT)
-        if anomaly.name in blamed
-        else _blame(anomaly, min(costs, key=lambda cost: cost.setting not in needed, default=None))
-        for anomaly, costs in zip(found, choices, strict=True)
-    )
 
 
 def _may_have_lost_data(history: History) -> bool:
@@ -151,9 +174,9 @@ def _list_explanations(anomaly: Anomaly, costs: tuple[Cost, ...]) -> list[Cost]:
 def _blame(anomaly: Anomaly, cost: Cost | None) -> Anomaly:
     if cost is not None:
         choice = UnsafeSetting(cost.setting, cost.value, cost.safe, cost.note or msgspec.UNSET)
-        return msgspec.structs.replace(anomaly, blame=cost.blame, permitted_by=choice)
+        return replace(anomaly, blame=cost.blame, permitted_by=choice)
     if anomaly.cause in BLAME_BY_CAUSE:
-        return msgspec.structs.replace(anomaly, blame=BLAME_BY_CAUSE[anomaly.cause])
+        return replace(anomaly, blame=BLAME_BY_CAUSE[anomaly.cause])
     return anomaly
 
 
@@ -163,27 +186,32 @@ def collect_permitted_anomalies(history: History, context: CheckContext) -> tupl
 
 
 def _collect_permits(history: History, context: CheckContext) -> _Permits:
+    """Collect what the settings of the run's system and workload permit after the faults in `history`."""
     systems = _load_or_infer_plugin("systems", context.system, context.config)
     workloads = _load_or_infer_plugin("workloads", context.workload, context.config)
+
+    def configure(plugin: Any) -> dict[str, Any]:
+        return fill_default_settings(plugin, context.config)
+
     strain = Strain(
         without_power=count_max_nodes_powered_off(history),
         without_disk=_count_max_wiped_disks(history, context),
         clocks_moved=any(fault.f == "clock" and fault.type == "ok" for fault in history.injected_faults),
         lasted_ms=WallTime(history).measure_ms(0, history.end_ns),
-        requires=frozenset[str]().union(*(w.requires for w in workloads)),
-        offers=frozenset[str]().union(*(s.offers(fill_default_settings(s, context.config)) for s in systems)),
+        requires=frozenset[str]().union(*(workload.requires for workload in workloads)),
+        offers=frozenset[str]().union(*(system.offers(configure(system)) for system in systems)),
     )
+    declared: list[Cost] = []
+    for plugin in (*workloads, *systems):
+        declared += plugin.get_permitted_anomalies(configure(plugin), strain)
+
+    # A workload can replace the system's limits for its own data.
     config = dict(context.config)
     for workload in workloads:
-        config |= workload.get_overridden_settings(fill_default_settings(workload, context.config))
-    declared = (
-        cost
-        for a in (*workloads, *systems)
-        for cost in a.get_permitted_anomalies(fill_default_settings(a, context.config), strain)
-    )
-    used = None
+        config |= workload.get_overridden_settings(configure(workload))
+    used = None  # The capabilities are unknown if the workload was only guessed.
     if context.workload in registry.list_names("workloads"):
-        used = workloads[0].get_required_capabilities(fill_default_settings(workloads[0], context.config))
+        used = workloads[0].get_required_capabilities(configure(workloads[0]))
     limits = (limit for system in systems for limit in _list_passed_limits(system, config, history, used))
     return _Permits(tuple(declared), tuple(limits))
 
@@ -200,14 +228,18 @@ def _list_passed_limits(
     lasted_ms = wall.measure_ms(0, history.end_ns)
     absences = find_absences(history)
     timed = (expiry for expiry in system.list_expiries(config) if expiry.after_ms is not None)
+
     for expiry in sorted(timed, key=lambda expiry: expiry.after_ms):
-        is_replica = expiry.party == "replica"
-        too_long = [each for each in absences if each.party == expiry.party and each.ms > expiry.after_ms]
-        if not (too_long if is_replica else lasted_ms > expiry.after_ms):
+        too_long = [away for away in absences if away.party == expiry.party and away.ms > expiry.after_ms]
+        is_tested = any(away.is_extended for away in too_long)
+        if expiry.party == "replica":
+            has_passed, has_advanced = bool(too_long), is_tested
+        else:
+            has_passed, has_advanced = lasted_ms > expiry.after_ms, wall.advanced_ms > 0
+        if not has_passed:
             continue
-        is_tested = any(each.is_extended for each in too_long)
+
         # A limit of seconds passes in every run, so it must not excuse an anomaly merely by its name.
-        has_advanced = is_tested if is_replica else wall.advanced_ms > 0
         yield _Limit(
             Cost(expiry.setting, config[expiry.setting], expiry.suggest_value(lasted_ms), expiry.permits),
             is_tested=is_tested,
@@ -247,43 +279,36 @@ def fill_default_settings(plug_in: Any, config: Mapping[str, Any]) -> dict[str, 
 
 
 def count_max_nodes_powered_off(history: History) -> int:
+    """Return the largest number of nodes that were without power at the same time."""
     off: set[str] = set()
     most = 0
     for fault in history.injected_faults:
-        if fault.type != "invoke" and fault.f in ("power", "restart"):
-            off = (
-                off | _get_fault_targets(fault.value)
-                if fault.f == "power"
-                else off - _get_fault_targets(fault.value)
-            )
+        if fault.f == "power" and fault.type != "invoke":
+            off |= _get_fault_targets(fault.value)
             most = max(most, len(off))
+        elif fault.f == "restart" and fault.type != "invoke":
+            off -= _get_fault_targets(fault.value)
         elif fault.f == "heal-disk-error" and fault.value.get("felt"):
             most = max(most, 1)  # Like a power loss, an I/O error can drop what was not fsynced.
     return most
 
 
 def _count_max_wiped_disks(history: History, context: CheckContext) -> int:
-    wiped = [
-        (fault.time, _get_fault_targets(fault.value))
-        for fault in history.injected_faults
-        if _is_disk_wipe(fault)
-    ]
-    if not wiped:
+    """Return the largest number of nodes that had a wiped disk, not yet restored, at the same time."""
+    wipes = [fault for fault in history.injected_faults if _is_disk_wipe(fault)]
+    if not wipes:
         return 0
     described = describe_events(context.system, context.events)
-    restored = [(each.time, each.node) for each in described if isinstance(each.meaning, Restored)]
-    return max(
-        len(
-            {
-                node
-                for then, nodes in wiped
-                if then <= now
-                for node in nodes
-                if not _was_node_data_restored_between(restored, node, then, now)
-            }
+    restored = [(event.time, event.node) for event in described if isinstance(event.meaning, Restored)]
+    wiped = [(wipe.time, node) for wipe in wipes for node in _get_fault_targets(wipe.value)]
+
+    def count_unrestored(now: int) -> int:
+        return len(
+            {node for then, node in wiped if then <= now and not _was_restored(restored, node, then, now)}
         )
-        for now, _ in wiped
-    )
+
+    # Only a wipe raises the number.
+    return max(count_unrestored(wipe.time) for wipe in wipes)
 
 
 def _is_disk_wipe(fault: Op) -> bool:
@@ -293,9 +318,7 @@ def _is_disk_wipe(fault: Op) -> bool:
     )
 
 
-def _was_node_data_restored_between(
-    restored: Iterable[tuple[int, str]], node: str, then: int, now: int
-) -> bool:
+def _was_restored(restored: Iterable[tuple[int, str]], node: str, then: int, now: int) -> bool:
     return any(who == node and then < time <= now for time, who in restored)
 
 

@@ -25,25 +25,22 @@ def drop_symptoms(anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
     """Remove each secondary anomaly that shares its place, an operation or a possible cause with another
     violation. Of two such secondary anomalies with different names, the first stays.
     """
-    primary = [each for each in anomalies if not each.allowed and not each.data.get(SECONDARY)]
-    secondary: list[Anomaly] = []
+    primary = [anomaly for anomaly in anomalies if not anomaly.allowed and not anomaly.data.get(SECONDARY)]
+    kept_secondary: list[Anomaly] = []
     kept = []
     for anomaly in anomalies:
         if anomaly.data.get(SECONDARY):
-            others = (
-                *primary,
-                *(each for each in secondary if each.name != anomaly.name and not each.allowed),
-            )
-            if any(_are_related(anomaly, other) for other in others):
+            earlier = (other for other in kept_secondary if other.name != anomaly.name and not other.allowed)
+            if any(_are_related(anomaly, other) for other in (*primary, *earlier)):
                 continue
-            secondary.append(anomaly)
+            kept_secondary.append(anomaly)
         kept.append(anomaly)
     return tuple(kept)
 
 
 def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
     """Apply `drop_symptoms` to the anomalies of several checkers together."""
-    remaining = drop_symptoms([each for result in results for each in result.anomalies])
+    remaining = drop_symptoms([anomaly for result in results for anomaly in result.anomalies])
     kept = set(map(id, remaining))
     # A stuck client also explains why not everything was read.
     is_stuck = any(
@@ -51,12 +48,13 @@ def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
     )
 
     def trim(result: Result) -> Result:
-        anomalies = tuple(each for each in result.anomalies if id(each) in kept)
+        anomalies = tuple(anomaly for anomaly in result.anomalies if id(anomaly) in kept)
         if len(anomalies) == len(result.anomalies):
             return result
         result = msgspec.structs.replace(result, anomalies=anomalies)
-        if result.verdict is not Verdict.INVALID or not all(each.allowed for each in anomalies):
+        if result.verdict is not Verdict.INVALID or not all(anomaly.allowed for anomaly in anomalies):
             return result
+        # All violations of this checker were symptoms, so it no longer has grounds for `invalid`.
         return msgspec.structs.replace(result, verdict=Verdict.VALID) if is_stuck else restore_doubt(result)
 
     return [trim(result) for result in results]

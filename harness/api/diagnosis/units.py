@@ -42,11 +42,12 @@ def add_units(result: Result) -> Result:
     def add_unit(anomaly: Anomaly) -> Anomaly:
         if anomaly.unit or not (unit := units.get(anomaly.name)):
             return anomaly
+        has_unreported = (result.measures.get(unit.found) or 0) > reported
         return replace(
             anomaly,
             unit=unit.noun,
             total=result.measures.get(unit.total) or UNSET,
-            is_lower_bound=(result.measures.get(unit.found) or 0) > reported or UNSET,
+            is_lower_bound=has_unreported or UNSET,
         )
 
     return replace(result, anomalies=tuple(map(add_unit, result.anomalies))) if result.anomalies else result

@@ -63,11 +63,14 @@ def find_absences(history: History) -> list[Absence]:
     faults = history.injected_faults
     kinds = fault_kinds() if faults else {}
     ends = {(op.value.get("fault"), op.f): op.time for op in faults if op.type == "ok"}
+
     found = []
     for op in faults:
-        if op.type != "ok" or op.f not in kinds or op.value.get("verified") is False:
+        has_started = op.type == "ok" and op.f in kinds and op.value.get("verified") is not False
+        if not has_started:
             continue
-        if op.f != AWAY and kinds[op.f].leaves == "running":
+        keeps_away = op.f == AWAY or kinds[op.f].leaves != "running"
+        if not keeps_away:
             continue
         party, who = _identify_party(op)
         end_ns = ends.get((op.value.get("fault"), kinds[op.f].undo), history.end_ns)

@@ -46,6 +46,7 @@ class RoleTracker:
         return before, held
 
     def select(self, function: str, argument: str) -> tuple[str, ...]:
+        """Return the nodes that have a role for the log `argument`. See `ClusterView.select`."""
         if not self._declared:
             raise KeyError(function)
         place = ("controller", "controller") if function == "controller" else ("leader", argument)

@@ -158,23 +158,26 @@ class ColumnBuilder:
         self.end_ns = 0
 
     def add(self, events: Sequence[Event]) -> None:
+        """Append a chunk of events. Those of clients become columns, and faults are kept as objects."""
         if events:
             self.end_ns = events[-1].time
+
+        # Most chunks have no fault, and need not be copied.
         clients, processes = events, [event.process for event in events]
         if NEMESIS in processes:
-            self.faults += [
-                e if isinstance(e, Op) else _line_to_event(e) for e in events if e.process == NEMESIS
-            ]
+            self.faults += [_to_op(event) for event in events if event.process == NEMESIS]
             clients = [event for event in events if event.process != NEMESIS]
             processes = [event.process for event in clients]
+
+        # This is the order that `columns_from_events` expects.
         columns: tuple[list[int], ...] = (
-            [_TYPES[e.type] for e in clients],
-            self._fs.intern_values([e.f for e in clients]),
-            self._keys.intern_values([e.key for e in clients]),
+            [_TYPES[event.type] for event in clients],
+            self._fs.intern_values([event.f for event in clients]),
+            self._keys.intern_values([event.key for event in clients]),
             self._processes.intern_values(processes),
-            self._values.intern_values([e.value for e in clients]),
-            [e.index for e in clients],
-            [e.time for e in clients],
+            self._values.intern_values([event.value for event in clients]),
+            [event.index for event in clients],
+            [event.time for event in clients],
         )
         self._parts.append(tuple(np.array(column, dtype=np.int64) for column in columns))
 
@@ -228,21 +231,21 @@ def columns_from_events(
     """
     kind, f, key, process, value, index, time = events
     invokes, completion = pair_event_indices(kind, process)
-    has = completion >= 0
-    outcome = np.where(has, kind[completion], INFO)
+    is_completed = completion >= 0
+    outcome = np.where(is_completed, kind[completion], INFO)
     return Columns(
         f=f[invokes],
         key=key[invokes],
         process=process[invokes],
         asked=value[invokes],
-        answered=np.where(has, value[completion], nothing),
+        answered=np.where(is_completed, value[completion], nothing),
         start=invokes,
         end=np.where(outcome == INFO, OPEN, completion),
         outcome=outcome,
         invoke_index=index[invokes],
         invoke_time=time[invokes],
-        complete_index=np.where(has, index[completion], -1),
-        complete_time=np.where(has, time[completion], -1),
+        complete_index=np.where(is_completed, index[completion], -1),
+        complete_time=np.where(is_completed, time[completion], -1),
         fs=fs,
         keys=keys,
         processes=processes,
@@ -283,7 +286,9 @@ def is_event_order_valid_per_process(kind: Ints, process: Ints) -> bool:
     return not (((kind == _INVOKE) == (before == _INVOKE)) | (before == INFO)).any()
 
 
-def _line_to_event(event: Event) -> Op:
+def _to_op(event: Event) -> Op:
+    if isinstance(event, Op):
+        return event
     return Op(
         index=event.index,
         time=event.time,

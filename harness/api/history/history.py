@@ -98,6 +98,7 @@ class HistoryWriter:
         error: Any = None,
         extra: dict[str, Any] | None = None,
     ) -> Op:
+        """Number and time an event, write it, and return it. If the write fails, the event is not kept."""
         op = Op(
             index=len(self.ops),
             time=self._now_ns(),
@@ -109,6 +110,8 @@ class HistoryWriter:
             error=error,
             extra=extra or {},
         )
+
+        # Encoded even without a file, so that a value that JSON cannot store is always rejected.
         line = self._encoder.encode(convert_event_to_json_object(op)) + b"\n"
         if self._file is None:
             pass
@@ -116,7 +119,7 @@ class HistoryWriter:
             self._write(line)
         else:
             if not self._flush_scheduled:
-                self.flush()
+                self.flush()  # Retries a batch that failed in the background, to raise its error.
                 self._call_soon(self._flush_in_background)
                 self._flush_scheduled = True
             self._unwritten += line
@@ -268,6 +271,7 @@ def parse_line(line: bytes, number: int) -> Op:
 
 
 def _parse_event(data: Any, number: int) -> Op:
+    """Validate the standard fields of the JSON value in line `number`, and return its event."""
     if not isinstance(data, dict):
         raise UserError(f"line {number}: expected an object, got {type(data).__name__}")
     missing = [k for k in ("index", "time", "process", "type", "f") if k not in data]
@@ -280,6 +284,7 @@ def _parse_event(data: Any, number: int) -> Op:
             raise UserError(f"line {number}: '{name}' must be an integer, got {data[name]!r}")
     if not isinstance(data["process"], (int, str)):
         raise UserError(f"line {number}: 'process' must be a number or a name, got {data['process']!r}")
+
     extra = {k: v for k, v in data.items() if k not in FIELDS}
     return Op(
         index=data["index"],
@@ -305,6 +310,7 @@ def read_history(path: Path) -> History:
     ops: list[Op] = []
     open_ops: dict[Process, Op] = {}
     retired: set[Process] = set()
+
     try:
         for number, line in enumerate(read_lines_with_length_limit(path), start=1):
             if not line.strip():
@@ -350,6 +356,7 @@ def build_history(events: Iterable[Op | Mapping[str, Any]]) -> History:
                 raise UserError(f"line {number}: not an operation: {error}") from None
             event = _parse_event(fields, number)
         ops.append(event)
+
     ops, remarks = renumber_after_info(ops, lambda position: f"line {position + 1}")
     before: Op | None = None
     open_ops: dict[Process, Op] = {}
@@ -382,8 +389,11 @@ def validate_next_event_order(
             f"{place}: time {op.time} is earlier than the previous event's time ({before.time}): "
             "sort by 'time', or omit that field if the lines are already in event order"
         )
+
     if op.process == NEMESIS:
-        return
+        return  # Faults may overlap, although they share one process.
+
+    # A client process alternates between an invocation and its completion, and ends with an `info`.
     if op.type == "invoke":
         if op.process in retired:
             raise UserError(
@@ -398,6 +408,7 @@ def validate_next_event_order(
             )
         open_ops[op.process] = op
         return
+
     if op.process not in open_ops:
         raise UserError(f"{place}: '{op.type}' event for process {op.process}, which has no open operation")
     del open_ops[op.process]

@@ -30,12 +30,15 @@ def stable_argsort(values: Ints) -> Ints:
     count = len(values)
     if count < SMALL_ARRAY_SIZE:
         return np.argsort(values, kind="stable")
+
     lowest, bits = int(values.min()), count.bit_length()
     width = int(values.max()) - lowest
     if width < 1 << 16:  # NumPy sorts short integers by radix.
         return np.argsort((values - lowest).astype(np.uint8 if width < 1 << 8 else np.uint16), kind="stable")
     if width >= 1 << (63 - bits) or _is_array_ascending(values):
         return np.argsort(values, kind="stable")
+
+    # With the index in the low bits, no two numbers are equal, so the faster unstable sort will do.
     together: Ints = np.subtract(values, lowest, dtype=np.int64)
     together <<= bits
     together |= np.arange(count)
@@ -62,6 +65,7 @@ def find_insertion_points(ordered: Ints, wanted: Ints, side: Literal["left", "ri
     """Return the insertion points of `wanted` in the sorted array `ordered`, like `numpy.searchsorted`."""
     if len(wanted) < SMALL_ARRAY_SIZE or len(ordered) < SMALL_ARRAY_SIZE:
         return np.searchsorted(ordered, wanted, side=side)
+
     lowest, width = int(ordered[0]), int(ordered[-1]) - int(ordered[0]) + 1
     if width <= DENSE_RANGE_FACTOR * len(ordered):
         # For each possible value, count the elements that are smaller.
@@ -69,6 +73,8 @@ def find_insertion_points(ordered: Ints, wanted: Ints, side: Literal["left", "ri
         base = lowest if side == "left" else lowest - 1
         place: Ints = less[np.clip(wanted, base, base + width) - base]
         return place
+
+    # A binary search for ascending values makes better use of the cache.
     if _is_array_ascending(wanted):
         return np.searchsorted(ordered, wanted, side=side)
     order = np.argsort(wanted)

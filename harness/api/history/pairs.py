@@ -98,15 +98,14 @@ def map_to_cas_pair(value: Any) -> Any:
     found = find_compare_and_set_fields(fields)
     if found is None:
         return convert_map_to_pair(value)
+
     *names, old, new = found
-    rest = fields.keys() - {*names}
-    return (
-        kind((old, new))
-        if not rest
-        else kind((fields["key"], kind((old, new))))
-        if rest == {"key"}
-        else value
-    )
+    other_names = fields.keys() - set(names)
+    if not other_names:
+        return kind((old, new))
+    if other_names == {"key"}:
+        return kind((fields["key"], kind((old, new))))
+    return value
 
 
 def find_compare_and_set_fields(said: Mapping[Any, Any]) -> tuple[Any, Any, Any, Any] | None:

@@ -22,6 +22,9 @@ def make_strict_json_line_decoder(
     """
     if skippable is None:
         return msgspec.json.Decoder(line)
+
+    # The names need not be identifiers, so each gets a numbered field. msgspec cannot rename a field to a
+    # name that JSON escapes.
     names = {
         f"skipped_{n}": name
         for n, name in enumerate(sorted(skippable))

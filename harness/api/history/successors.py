@@ -32,25 +32,27 @@ def renumber_after_info(ops: Sequence[Op], place: Callable[[int], str]) -> tuple
     `place` formats an event position for the warning.
     """
     names = _SuccessorNames(ops)
-    gone: set[Process] = set()
-    goes_on: dict[Process, Process] = {}
-    parted: list[Op] = []
-    first: tuple[int, Process] | None = None
+    retired: set[Process] = set()
+    successors: dict[Process, Process] = {}  # The current ID of each renumbered client, by its recorded ID.
+    first_reuse: tuple[int, Process] | None = None
+
+    renumbered: list[Op] = []
     for position, op in enumerate(ops):
-        process = goes_on.get(op.process, op.process)
+        process = successors.get(op.process, op.process)
         if op.process != NEMESIS:
-            if op.type == "invoke" and process in gone:
-                first = first or (position, op.process)
-                process = goes_on[op.process] = names.make_unused_process_id(op.process)
+            if op.type == "invoke" and process in retired:
+                first_reuse = first_reuse or (position, op.process)
+                process = successors[op.process] = names.make_unused_process_id(op.process)
             elif op.type == "info":
-                gone.add(process)
+                retired.add(process)
         if process != op.process:
             op = msgspec.structs.replace(op, process=process, extra={**op.extra, SUCCESSOR_OF: op.process})
-        parted.append(op)
-    if first is None:
-        return parted, []
-    position, process = first
-    return parted, [describe_successors(place(position), process, len(goes_on))]
+        renumbered.append(op)
+
+    if first_reuse is None:
+        return renumbered, []
+    position, process = first_reuse
+    return renumbered, [describe_successors(place(position), process, len(successors))]
 
 
 def describe_successors(place: str, process: Process, count: int) -> str:
@@ -68,7 +70,7 @@ def renumber_abandoned(ops: Sequence[Op]) -> list[Op]:
     """
     names = _SuccessorNames(ops)
     still_open: dict[Process, int] = {}
-    parted = list(ops)
+    renumbered = list(ops)
     for position, op in enumerate(ops):
         if op.process == NEMESIS:
             continue
@@ -78,8 +80,8 @@ def renumber_abandoned(ops: Sequence[Op]) -> list[Op]:
         still_open[op.process] = position
         if before is not None:
             other = names.make_unused_process_id(op.process)
-            parted[before] = msgspec.structs.replace(ops[before], process=other)
-    return parted
+            renumbered[before] = msgspec.structs.replace(ops[before], process=other)
+    return renumbered
 
 
 class _SuccessorNames:

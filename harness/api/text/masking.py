@@ -112,17 +112,26 @@ def register_private_value(name: str, value: str, *, is_secret: bool) -> None:
     """
     if not value or _PLACEHOLDER.fullmatch(value) or (value in _shown and not is_secret):
         return
-    longest = LONGEST_WORD if is_secret else DISTINCTIVE_LENGTH - 1
-    is_word = value.isalpha() and len(value) <= longest and (value[1:].islower() or value.isupper())
-    is_number = not is_secret and re.fullmatch(r"\d{1,9}|\d{1,3}(\.\d{1,3}){1,3}", value) is not None
-    if is_word or is_number or len(value) < SHORTEST_VALUE or value in COMMON_WORDS or value in _public:
-        _labels.setdefault(value, set()).update([re.escape(name), *([_NAME] if is_secret else [])])
-        if is_secret and value not in _seen:
-            _public.add(value)  # It may also be part of a command or a URL that is registered later.
+
+    if _is_ordinary(value, is_secret=is_secret):
+        labels = _labels.setdefault(value, set())
+        labels.add(re.escape(name))
+        if is_secret:
+            labels.add(_NAME)
+            if value not in _seen:
+                _public.add(value)  # It may also be part of a command or a URL that is registered later.
     elif is_secret:
         register_secret_for_masking(value)
     else:
         _private.update(_list_encodings(value))
+
+
+def _is_ordinary(value: str, *, is_secret: bool) -> bool:
+    """Return True if messages may contain the value by chance, so that it cannot be masked everywhere."""
+    longest = LONGEST_WORD if is_secret else DISTINCTIVE_LENGTH - 1
+    is_word = value.isalpha() and len(value) <= longest and (value[1:].islower() or value.isupper())
+    is_number = not is_secret and re.fullmatch(r"\d{1,9}|\d{1,3}(\.\d{1,3}){1,3}", value) is not None
+    return is_word or is_number or len(value) < SHORTEST_VALUE or value in COMMON_WORDS or value in _public
 
 
 def register_variable(name: str, value: str) -> None:
@@ -270,7 +279,7 @@ def mask_secrets_in_nested_settings(document: Any) -> Any:
             if name in ("settings", "config"):
                 return _replace_secrets(node, variables)
             return {key: mask_settings_in_subtree(value, key) for key, value in node.items()}
-        return [mask_settings_in_subtree(each) for each in node] if isinstance(node, list | tuple) else node
+        return [mask_settings_in_subtree(item) for item in node] if isinstance(node, list | tuple) else node
 
     return mask_settings_in_subtree(document)
 
@@ -292,37 +301,36 @@ def expand_settings(
             unset: list[str] = []
             expanded[name] = _expand_setting(name, value, unset)
             missing += [(name, variable) for variable in dict.fromkeys(unset)]
-    mask_secrets_in_settings(expanded)
+
+    mask_secrets_in_settings(expanded)  # Called only to register the secrets.
     return expanded, missing
 
 
 def _expand_setting(name: str, value: str, unset: list[str]) -> str:
-    def look_up_environment_variable(reference: re.Match[str]) -> str:
+    """Expand the references in one setting, and append to `unset` the variables that have no value."""
+    # A shell expands the user's own variables itself, and some of them exist only there.
+    is_for_shell = name.endswith("command") and re.search(r"sh +-\w*c\b", value) is not None
+
+    def look_up(reference: re.Match[str]) -> str:
         if reference[1] not in os.environ:
             unset.append(reference[1])
         return os.environ.get(reference[1], reference[0])
 
-    def expand_variable_reference(text: str, encode: bool = False) -> str:
-        found = REFERENCE.fullmatch(text)
-        if found is None or (is_for_shell and not found[1].startswith(VARIABLE_PREFIX)):
+    def expand(text: str) -> str:
+        reference = REFERENCE.fullmatch(text)
+        if reference is None or (is_for_shell and not reference[1].startswith(VARIABLE_PREFIX)):
             return text
-        secret = look_up_environment_variable(found)
-        return quote(secret, safe="", errors="surrogateescape") if encode and secret != text else secret
+        return look_up(reference)
 
-    # A shell expands the user's own variables itself, and some of them exist only there.
-    is_for_shell = name.endswith("command") and re.search(r"sh +-\w*c\b", value) is not None
+    def expand_in_url(text: str) -> str:
+        secret = expand(text)
+        return text if secret == text else quote(secret, safe="", errors="surrogateescape")
+
     if _URL.match(value):
-        value = _replace_secrets_in_url(
-            value, lambda text: expand_variable_reference(text, encode=True), references=True
-        )
-        return REFERENCE.sub(look_up_environment_variable, value)
-    return _replace_secrets_in_setting(
-        name,
-        value,
-        expand_variable_reference,
-        lambda text: expand_variable_reference(text, encode=True),
-        references=True,
-    )
+        # Secrets are URL-encoded. The remaining references, such as a host, are inserted as they are.
+        value = _replace_secrets_in_url(value, expand_in_url, references=True)
+        return REFERENCE.sub(look_up, value)
+    return _replace_secrets_in_setting(name, value, expand, expand_in_url, references=True)
 
 
 def _replace_secrets(settings: Mapping[str, Any], variables: dict[str, str]) -> dict[str, Any]:
@@ -333,9 +341,9 @@ def _replace_secrets(settings: Mapping[str, Any], variables: dict[str, str]) -> 
     def mask_setting_value(name: str, value: str) -> str:
         @_registering_replacer
         def make_variable_reference(secret: str) -> str:
-            variable = next(
-                each for each in _variable_names(name) if variables.setdefault(each, secret) == secret
-            )
+            # Take the first name that is unused, or that already stands for this secret.
+            names = _variable_names(name)
+            variable = next(free for free in names if variables.setdefault(free, secret) == secret)
             return f"${{{variable}}}"
 
         def make_reference_for_url_secret(encoded: str) -> str:
@@ -346,12 +354,11 @@ def _replace_secrets(settings: Mapping[str, Any], variables: dict[str, str]) -> 
             name, value, make_variable_reference, make_reference_for_url_secret
         )
 
-    return {
-        name: mask_setting_value(name, value)
-        if isinstance(value, str) and value and not _is_record_template_setting(name)
-        else value
-        for name, value in settings.items()
-    }
+    masked = dict(settings)
+    for name, value in settings.items():
+        if isinstance(value, str) and value and not _is_record_template_setting(name):
+            masked[name] = mask_setting_value(name, value)
+    return masked
 
 
 def _variable_names(setting: str) -> Iterator[str]:
@@ -388,6 +395,9 @@ def _replace_secrets_in_setting(
     def replace_entire_value(text: str) -> str:
         return replace(text) if references or not _PLACEHOLDER.fullmatch(text) else text
 
+    def replace_within(text: str) -> str:
+        return _replace_secrets_in_text(text, replace, in_url, references=references)
+
     if is_secret_name(name):
         return replace_entire_value(value)
     try:
@@ -395,20 +405,30 @@ def _replace_secrets_in_setting(
     except ValueError:
         words = []
     if not words:
-        return _replace_secrets_in_text(value, replace, in_url, references=references)
-    short = {_SHORT_OPTIONS.get(word.rpartition("/")[2]) for word in words}
+        return replace_within(value)
+
+    replaced = _replace_secrets_in_command(words, replace_entire_value, replace_within)
+    # A command without secrets keeps the user's own quoting.
+    return value if replaced == words else shlex.join(replaced)
+
+
+def _replace_secrets_in_command(words: list[str], replace: Replace, replace_within: Replace) -> list[str]:
+    """Apply `replace` to the secrets that a command's options mark, and `replace_within` to other words."""
+    short_options = {_SHORT_OPTIONS.get(word.rpartition("/")[2]) for word in words}
     replaced = []
     for before, word in pairwise(["", *words]):
-        if word and (_SECRET_OPTION.match(before) or before in short) and not word.startswith("--"):
-            replaced.append(replace_entire_value(word))
-        elif (assignment := _SECRET_ASSIGNMENT.fullmatch(word)) and not re.fullmatch(r"-\w*c", before):
-            replaced.append(assignment[1] + replace_entire_value(assignment[2]))
+        follows_option = _SECRET_OPTION.match(before) or before in short_options
+        is_script = re.fullmatch(r"-\w*c", before)  # In `sh -c 'TOKEN=x run'`, the secret ends early.
+        if word and follows_option and not word.startswith("--"):
+            replaced.append(replace(word))
+        elif (assignment := _SECRET_ASSIGNMENT.fullmatch(word)) and not is_script:
+            replaced.append(assignment[1] + replace(assignment[2]))
         elif before in ("-u", "--user") and re.fullmatch(r"[\w.-]+:(?!//|\d+$).+", word):
             user, _, password = word.partition(":")
-            replaced.append(f"{user}:{replace_entire_value(password)}")
+            replaced.append(f"{user}:{replace(password)}")
         else:
-            replaced.append(_replace_secrets_in_text(word, replace, in_url, references=references))
-    return value if replaced == words else shlex.join(replaced)
+            replaced.append(replace_within(word))
+    return replaced
 
 
 def _replace_secrets_in_url(text: str, replace: Replace, *, references: bool) -> str:
