@@ -101,8 +101,10 @@ class AttemptLog:
         _keep(self.latest, (slot, op.f, str(op.key), done.type, invocation is None), attempt, MAX_ATTEMPTS)
 
     async def _trace(self, request: Request, pending: Awaitable[Any]) -> Any:
+        """Await the response to a request, and keep both as the latest such exchange of the client."""
         if (waiting := self._open.get(client := CURRENT_HOST.get())) is None:
-            return await pending
+            return await pending  # The request is not that of a worker's client.
+
         waiting.append(exchange := Exchange(request, self._now_ns()))
         try:
             response = await pending
@@ -116,6 +118,7 @@ class AttemptLog:
         finally:
             waiting.remove(exchange)
             exchange.ended_ns = self._now_ns()
+            # A request that was cancelled soon after it was sent is no evidence.
             if exchange.is_answered or exchange.error or exchange.ended_ns - exchange.sent_ns >= OVERDUE_NS:
                 _keep(self._ended[client], (request.name, request.connection), exchange, MAX_EXCHANGES)
 
@@ -125,12 +128,14 @@ class AttemptLog:
             self.witnesses.append(self._find_witness(failure) if is_hang(failure) else None)
 
     def _find_witness(self, failure: Failure) -> Attempt | None:
-        failed = (each for each in reversed(self.latest.values()) if each.done.type != "ok")
+        failed = (attempt for attempt in reversed(self.latest.values()) if attempt.done.type != "ok")
         if failure.kind != STALL:
-            return next((each for each in failed if each.time >= failure.time - RECENT_NS), None)
+            return next((attempt for attempt in failed if attempt.time >= failure.time - RECENT_NS), None)
         quoted = " ".join(failure.error.split())
-        alike = (each for each in failed if " ".join(str(each.done.error).split()).startswith(quoted))
-        return next((each for each in alike if each.time >= failure.time), None)
+        alike = (
+            attempt for attempt in failed if " ".join(str(attempt.done.error).split()).startswith(quoted)
+        )
+        return next((attempt for attempt in alike if attempt.time >= failure.time), None)
 
 
 def _keep(latest: dict[Hashable, T], key: Hashable, value: T, limit: int) -> None:

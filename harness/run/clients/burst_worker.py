@@ -38,8 +38,10 @@ class BurstWorker(Worker):
     async def _perform_due_operations(
         self, client: Client, op: Invocation, generator: Generator, start_ns: int
     ) -> NextStep:
-        if op.timeout_ms is not None:
+        """Perform `op` and the operations that are due after it in one task, and return the next step."""
+        if op.timeout_ms is not None:  # A burst applies the default timeout to all of its operations.
             return await super()._perform_due_operations(client, op, generator, start_ns)
+
         self.busy = True
         try:
             position = self._record_invocation(op)
@@ -55,15 +57,17 @@ class BurstWorker(Worker):
                     )
                 await self._replace_client()
                 raise
+
             step: NextStep = AGAIN
             if burst.open is not None:
+                # The last operation has timed out or raised an exception.
                 completion = info("timeout")
                 if future.done():
                     error = future.exception() or ConnectionAbortedError("cancelled")
                     completion = self._convert_result_to_completion(None, error, burst.open)
                 self._complete_operation(burst, completion, client, generator, start_ns)
             elif self._was_killed() and isinstance(future.exception(), ConnectionAbortedError):
-                burst.retire = True
+                burst.retire = True  # A fault killed the client between two operations.
             else:
                 step = future.result()
             if burst.retire:
@@ -95,6 +99,7 @@ class BurstWorker(Worker):
             result = await client.invoke(op)
             if burst.interrupted:
                 return AGAIN
+
             # If nothing else was recorded, the client may have answered without yielding to other tasks.
             alone = len(events) == position
             context = self._complete_operation(
@@ -103,6 +108,7 @@ class BurstWorker(Worker):
             if alone and not burst.retire:
                 await asyncio.sleep(0)
                 context = self._make_generator_context(start_ns)
+
             if burst.retire or self.stopping or self._is_away() or self._was_killed():
                 return AGAIN
             answer = generator.next(context)

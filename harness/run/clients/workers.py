@@ -117,9 +117,11 @@ class Worker:
         return len(self._writer.ops)
 
     def _record_completion(self, client: Client, op: Invocation, done: Completion) -> None:
+        """Pass an outcome to the observer, and add it to the history with what the client knows about it."""
         self.observe(self._slot, self._opened_ns, op, done)
         if not self.recording:
             return
+
         extra = {**op.extra, **done.extra}
         if done.type == "info" and isinstance(client, Abandonable):
             extra |= client.abandon_operation(op)
@@ -149,6 +151,8 @@ class Worker:
                 continue
             if self.next_test is not None:
                 await self.switch_test(self.next_test)
+
+            # Open a client if there is none, and back off while that fails.
             if self._client is None:
                 self._client = await self._open_client()
                 if self._client is None:
@@ -161,6 +165,8 @@ class Worker:
             if self._was_killed():
                 await self._replace_client()
                 continue
+
+            # Perform operations until the generator asks for a pause or has no more.
             step: NextStep = generator.next(self._make_generator_context(start_ns))
             while not (step is None or step is AGAIN or isinstance(step, Wait)):
                 step = await self._perform_due_operations(self._client, step, generator, start_ns)
@@ -216,6 +222,7 @@ class Worker:
         client = None if self._create_remote_client is None else self._create_remote_client(*identity)
         if client is None:
             client = self._workload.client(self._test, *identity)
+
         try:
             error = await self._wait_for_future(self._host.spawn(client.open()), self._open_timeout_ms)
         except asyncio.CancelledError:
@@ -225,6 +232,7 @@ class Worker:
             self._life = self._host.spawn(_wait_until_killed())
             self._life.add_done_callback(mark_exception_as_retrieved)
             return client
+
         if isinstance(error, PROGRAMMING_ERRORS):
             self._report_client_error(error, "open")
         outcome = info("timeout") if isinstance(error, _TimedOut) else fail(str(error))
@@ -233,6 +241,7 @@ class Worker:
         return None
 
     async def _perform_operation(self, client: Client, op: Invocation) -> Completion:
+        """Invoke and record one operation. Replace the client if the outcome is unknown or retires it."""
         self.busy = True
         try:
             self._record_invocation(op)
@@ -244,9 +253,9 @@ class Worker:
                 self._record_history_event(self._process, "info", op.f, key=op.key, error=PHASE_ENDED)
                 await self._replace_client()
                 raise
-            completion = self._convert_result_to_completion(
-                future.result() if error is None else None, error, op
-            )
+
+            result = future.result() if error is None else None
+            completion = self._convert_result_to_completion(result, error, op)
             self._record_completion(client, op, completion)
             if completion.type == "info" or completion.retire:
                 await self._replace_client()
@@ -257,12 +266,16 @@ class Worker:
     def _convert_result_to_completion(
         self, result: object, error: BaseException | None, op: Invocation
     ) -> Completion:
+        """Return the outcome of an operation, given what the client returned or raised."""
         if error is None:
             if isinstance(result, Completion) and result.type in ("ok", "fail", "info"):
                 return result
             error = TypeError(f"invoke({op.f}) returned {result!r}, expected a Completion")
+
         if isinstance(error, DefiniteFailure):
             return fail(str(error) or "definite failure")
+
+        # After any other error, the operation may or may not have taken effect.
         if isinstance(error, (*PROGRAMMING_ERRORS, UserError)):
             self._report_client_error(error, op.f)
         if isinstance(error, _TimedOut):

@@ -17,15 +17,18 @@ MAX_FAILURES = 10_000
 
 
 def record_report(run: RunContext, workers: Sequence[Worker], report: Report) -> None:
+    """Record a client's bug as a problem, or a reply that no correct server sends as a failure."""
     if is_probe(CURRENT_HOST.get()):
         return
     if isinstance(report, BugReport):
         run.report(f"a client of chaos raised {report.error}", report.trace, code=CLIENT_ERROR)
         return
+
     # A health check also sends requests that a node need not understand.
     worker = dict(zip(run.plan.topology.clients, workers, strict=True)).get(CURRENT_HOST.get())
     if worker is None or len(run.recording.failures) >= MAX_FAILURES:
         return
+
     is_detected = report.defect == "checksum" and not run.plan.schedule.kinds.isdisjoint(CORRUPTION_KINDS)
     run.recording.failures.append(
         Failure(

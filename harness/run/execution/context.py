@@ -65,7 +65,7 @@ class RunContext:
     @property
     def system(self) -> System:
         """The system from which the workload gets its clients."""
-        return cast(System, self.driven or self.plan.system)
+        return cast(System, self.driven) if self.driven else self.plan.system
 
     @property
     def should_abort(self) -> bool:
@@ -111,7 +111,7 @@ class RunContext:
         An identical problem is recorded only once, so that a frequent client bug does not flood the report.
         """
         problems = self.recording.problems
-        is_known = any(each.traceback == trace if trace else each.reason == reason for each in problems)
+        is_known = any(known.traceback == trace if trace else known.reason == reason for known in problems)
         if not is_known and len(problems) < MAX_PROBLEMS:
             problems.append(Problem(reason, trace, of_cluster, code))
 

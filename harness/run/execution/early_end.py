@@ -22,7 +22,7 @@ from ...api.anomalies import get_anomaly_definition, severity_sort_key
 from ...api.config.log_settings import VISIBILITY_DELAY
 from ...api.diagnosis.symptoms import SECONDARY
 from ...api.failures import SIGNATURE
-from ...api.history.ops import FINAL_AT
+from ...api.history.ops import FINAL_AT, Op
 from ...api.results import Anomaly, Blame
 from ...api.text.masking import mask_secrets_in_text
 from ...deadlines import cancel_and_await_tasks
@@ -76,6 +76,7 @@ class EarlyEnd:
         self._counted_ops = len(self._run.writer.ops)
         # A slow recovery looks like one that never ends, and only a recovered cluster shows what it lost.
         may_end = stage != "recovery" or not self._counts_losses()
+
         task = asyncio.ensure_future(work)
         proving = asyncio.ensure_future(self._prove(stage))
         try:
@@ -97,18 +98,22 @@ class EarlyEnd:
 
     def _counts_losses(self) -> bool:
         checkers = (registry.load("checkers", name) for name in self._run.plan.workload.checkers)
-        return any(get_anomaly_definition(name).loss for each in checkers for name in each.anomalies)
+        return any(get_anomaly_definition(name).loss for checker in checkers for name in checker.anomalies)
 
     def _track_progress(self, stage: Stage) -> None:
+        """Note when the run last advanced, and which operations it is waiting for."""
         run = self._run
         # Healing and restarts are never left half done, and lagging replicas keep their time to catch up.
         is_healing = stage == "recovery" and run.progress.phase == "heal"
-        is_catching_up = stage == "reads" and not all(each.recording for each in self._workers)
+        is_catching_up = stage == "reads" and not all(worker.recording for worker in self._workers)
         if is_healing or is_catching_up or (run.exits is not None and run.exits.is_restarting):
             self._advanced_ns = run.cluster.now_ns()
-        for op in (op for op in run.writer.ops[self._counted_ops :] if not op.is_fault):
-            node = op.extra.get(FINAL_AT)
-            name = f"'{op.f}'{'' if op.key is None else f' of {op.key}'}{f' at {node}' if node else ''}"
+
+        # Only a new result is progress: a stuck consumer's polls succeed, but always return the same.
+        for op in run.writer.ops[self._counted_ops :]:
+            if op.is_fault:
+                continue
+            name = _name_operation(op)
             if op.type == "invoke":
                 self._awaited[name] = None
             elif op.type == "ok" and (result := hash((name, repr(op.value)))) not in self._results:
@@ -127,12 +132,15 @@ class EarlyEnd:
             if self._idle_s < self._wait_s / CHECKS_PER_WAIT or evidence == checked:
                 continue
             checked = evidence
+
             began_ns = run.cluster.now_ns()
-            if found := [each for each in await self._check(stage) if self._is_decisive(each, stage)]:
-                self._proof = min(found, key=lambda each: severity_sort_key(each.name))
+            decisive = [anomaly for anomaly in await self._check(stage) if self._is_decisive(anomaly, stage)]
+            if decisive:
+                self._proof = min(decisive, key=lambda anomaly: severity_sort_key(anomaly.name))
                 notice = mask_secrets_in_text(f"found {self._proof.name}: {self._proof.summary}")
                 run.progress.notices = (*run.progress.notices, notice)
             else:
+                # The pause grows with the duration of the check, which takes CPU time from the nodes.
                 await asyncio.sleep((run.cluster.now_ns() - began_ns) / 1e9 / MAX_CPU_SHARE)
         return self._proof
 
@@ -159,12 +167,13 @@ class EarlyEnd:
             return False
         if stage != "probes" and SIGNATURE not in anomaly.data:
             # Further reads can change the kind in a signature, or show that this is a symptom of another one.
-            accepted = {each.partition(":")[0] for each in self._run.plan.spec.accept}
+            accepted = {pattern.partition(":")[0] for pattern in self._run.plan.spec.accept}
             if anomaly.name in accepted or (accepted and anomaly.data.get(SECONDARY)):
                 return False
         return self._ends_early(anomaly)
 
     def _end(self, stage: Stage, proof: Anomaly) -> None:
+        """End the run, and record a problem that names the proven violation and what was skipped."""
         run = self._run
         if stage == "recovery":
             lacking = f" ({run.plan.system.lacking})" if run.plan.system.lacking else ""
@@ -176,6 +185,7 @@ class EarlyEnd:
             skipped = f"the final reads are incomplete{awaited}"
         else:
             skipped = "the checks that follow the final reads are incomplete"
+
         reason = (
             f"{proof.name} was proven, so chaos ended the run after {self._idle_s:.0f} s without progress: "
             f"{skipped}. Pass --set {VIOLATION_WAIT.name}=0 to wait for any further loss or stall"
@@ -183,6 +193,12 @@ class EarlyEnd:
         # `report` drops a problem if there are many, and this one must keep the run from being valid.
         run.recording.problems.append(Problem(reason, code=_get_code(stage)))
         run.has_ended_early = True
+
+
+def _name_operation(op: Op) -> str:
+    key = "" if op.key is None else f" of {op.key}"
+    place = f" at {node}" if (node := op.extra.get(FINAL_AT)) else ""
+    return f"'{op.f}'{key}{place}"
 
 
 def _get_code(stage: Stage) -> str:

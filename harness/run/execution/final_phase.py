@@ -31,12 +31,14 @@ class FinalPhase:
         self._test = group.test
 
     async def run(self) -> None:
+        """Perform the workload's final reads, and repeat them at each replica or leader if possible."""
         generator = self._run.create_generator(lambda: self._run.plan.workload.final_generator(self._test))
         phases = self._run.recording.phases
         if generator is None:
             self._run.recording.has_finished_reads = True
             phases.read_back_ns = self._cluster.now_ns()
             return
+
         phases.final_ns = self._run.begin_phase("final")
         backlog = generator if isinstance(generator, Draining) else None
         if delay_ms := self._test.config.get(VISIBILITY_DELAY.name):
@@ -46,12 +48,14 @@ class FinalPhase:
         self._run.recording.has_finished_reads = finished
         if finished and not reads.unanswered:
             phases.read_back_ns = self._cluster.now_ns()
+
         # Replicas of a cluster that has not recovered may still be catching up.
-        recovered = phases.recovered_ns is not None
-        if finished and recovered and reads.succeeded and self._run.plan.workload.repeatable_final_reads:
-            repeated = self._run.plan.workload.select_final_reads_to_repeat(reads.succeeded)
-            await self._read_each_replica(repeated)
-        elif finished and recovered and self._test.config[FINAL_READS.name] == "leaders":
+        if not finished or phases.recovered_ns is None:
+            return
+        workload = self._run.plan.workload
+        if reads.succeeded and workload.repeatable_final_reads:
+            await self._read_each_replica(workload.select_final_reads_to_repeat(reads.succeeded))
+        elif self._test.config[FINAL_READS.name] == "leaders":
             await self._reread_at_each_leader()
 
     def _avoid_followers(self, reads: Generator) -> Generator:
@@ -90,34 +94,44 @@ class FinalPhase:
         system = self._run.plan.system
         where = self._test.config[FINAL_READS.name]
         as_leader = where == "leaders"
-        nodes = system.list_read_replicas(self._cluster, self._test.config) or (
-            system.list_electable_nodes(self._cluster) if as_leader else ()
-        )
+        nodes = system.list_read_replicas(self._cluster, self._test.config)
+        if as_leader and not nodes:
+            nodes = system.list_electable_nodes(self._cluster)
         nodes = [node for node in nodes if node in self._cluster.members]
         if where == "once" or len(nodes) < 2:
             return
+
         self._run.recording.leaders_unread = system.can_move_leader and not as_leader
         if not as_leader:
             await self._wait_for_replicas(reads, nodes)
         for node in nodes:
-            if as_leader and not await self._make_leader(node):
-                continue
-            await self._pin_workers(node)
-            repeated = replica_reads.ReplicaReads(reads, node, as_leader=as_leader)
-            await self._read(repeated, f"the final reads at {node}")
-            if as_leader and not repeated.answered:
-                self._report_silent_leader(node)
-            elif reads and not repeated.answered and node in system.readable_replicas:
-                self._run.report(
-                    f"the replica {node} answered none of the final reads, so its data is unchecked",
-                    code="replica-unread",
-                )
+            if not as_leader or await self._make_leader(node):
+                await self._read_at(node, reads, as_leader=as_leader)
+
+    async def _read_at(self, node: str, reads: Sequence[Invocation], *, as_leader: bool) -> None:
+        """Repeat the reads at one node, and report a problem if it should serve them but answers none."""
+        await self._pin_workers(node)
+        repeated = replica_reads.ReplicaReads(reads, node, as_leader=as_leader)
+        await self._read(repeated, f"the final reads at {node}")
+        if repeated.answered:
+            return
+
+        if as_leader:
+            self._report_silent_leader(node)
+        elif reads and node in self._run.plan.system.readable_replicas:
+            self._run.report(
+                f"the replica {node} answered none of the final reads, so its data is unchecked",
+                code="replica-unread",
+            )
 
     async def _reread_at_each_leader(self) -> None:
         """Make each node the leader in turn, and let the workload read all data again."""
         plan = self._run.plan
         nodes = plan.system.list_electable_nodes(self._cluster)
-        for node in nodes if len(nodes) > 1 and plan.workload.can_reread else ():
+        if len(nodes) < 2 or not plan.workload.can_reread:
+            return
+
+        for node in nodes:
             # The old clients would begin with the former leaders, and with records from them.
             for worker in self._group.workers:
                 await worker.switch_test(self._test)

@@ -6,7 +6,7 @@ import asyncio
 
 from ...api.generators import LimitThenIdle
 from ...api.pacer import RunPacer
-from ...api.workload import PacedRun, Workload
+from ...api.workload import PacedRun
 from ...faults import ticks
 from ...faults.injector import Injector
 from ..health.health_checks import HealthChecks
@@ -32,49 +32,62 @@ class MainPhase:
         injector.site.workers = dict(zip(run.plan.topology.clients, group.workers, strict=True))
 
     async def run(self) -> None:
+        """Run the workload's generator and the injector side by side, until the phase is over."""
         run = self._run
         spec = run.plan.spec
-        recording = run.recording
         test = self._group.test
-        start_ns = recording.phases.main_ns = run.begin_phase("run")
+        start_ns = run.recording.phases.main_ns = run.begin_phase("run")
         generator = run.create_generator(lambda: run.plan.workload.generator(test))
         if generator is None:
             return
         self._health.generator = generator
         if limit := test.config["ops.limit"]:
             generator = LimitThenIdle(generator, limit)
+
         self._deadline_ns = start_ns + spec.time_limit_ms * 1_000_000
         run.show_wait("", spec.time_limit_ms)
         if self._is_ticked:
             # The injector ends the phase, so that the time limit cannot affect the run before it is reached.
             self._deadline_ns += 10**9
-        self.pacer = self._create_pacer()
-        paces_all = self.pacer is not None and self.pacer.injects_all_faults
-        self._has_only_scenarios |= paces_all
-        injection = self._injector.run(self.pacer.run if self.pacer else None, paces_all=paces_all)
-        faults = asyncio.ensure_future(run.attempt("nemesis", injection))
 
+        faults = self._start_faults()
         await self._group.run(
             generator,
             lambda: self._is_over(has_injected_all=faults.done()),
             self._deadline_ns + self._overtime_ns,
         )
+
         faults.cancel()
         await asyncio.wait([faults])
         if not faults.cancelled():
-            faults.result()
+            faults.result()  # Raises the injector's `UserError`, if it had one.
+        self._finish()
+
+    def _start_faults(self) -> asyncio.Future[bool]:
+        """Start the task that injects the schedule, under the workload's pacer if it has one."""
+        self.pacer = self._create_pacer()
+        paces_all = self.pacer is not None and self.pacer.injects_all_faults
+        self._has_only_scenarios |= paces_all
+        injection = self._injector.run(self.pacer.run if self.pacer else None, paces_all=paces_all)
+        return asyncio.ensure_future(self._run.attempt("nemesis", injection))
+
+    def _finish(self) -> None:
+        """Prepare the clients and the exit monitor for the later phases, and record how this one ended."""
+        run = self._run
         # The final reads need the clients, even if the faults are not healed.
         for worker in self._group.workers:
             worker.come_back()
-        if run.exits is not None and spec.final != "all":
+        if run.exits is not None and run.plan.spec.final != "all":
             # Some faults stay, so a failed start would prove nothing.
             run.exits.close(has_recovered=False)
-        recording.phases.main_end_ns = run.cluster.now_ns()
-        recording.excess = self._injector.tolerance.exceeded if self._injector.tolerance else None
-        recording.scenarios = self.pacer.executions if self.pacer else []
+
+        run.recording.phases.main_end_ns = run.cluster.now_ns()
+        run.recording.excess = self._injector.tolerance.exceeded if self._injector.tolerance else None
+        run.recording.scenarios = self.pacer.executions if self.pacer else []
         run.progress.scenario = ""
 
     def _create_pacer(self) -> RunPacer | None:
+        """Return the workload's pacer, which injects the faults of scenarios, or None if it has none."""
         run = self._run
         paced = PacedRun(
             test=self._group.test,
@@ -88,30 +101,37 @@ class MainPhase:
             report=lambda reason, code: run.report(reason, code=code),
             accepted=run.plan.spec.accept,
         )
-        workload: Workload = run.plan.workload
-        return workload.create_pacer(paced)
+        return run.plan.workload.create_pacer(paced)
 
     def _is_over(self, *, has_injected_all: bool) -> bool:
+        """Update the progress, and return True if the phase should end."""
         run = self._run
         self._update_progress()
+
         ends_with_faults = self._is_ticked or (self.pacer is not None and self._has_only_scenarios)
-        end_ns = self.pacer.end_ns if self.pacer else self._deadline_ns
-        if self._overtime_ns:
-            end_ns += min(self._overtime_ns, int(self._injector.pacer.delay_s * 1e9))
-            # On a busy machine, a slow fault can delay the later ones even before they begin to wait.
-            if self._injector.pacer.has_pending_gate(run.plan.spec.time_limit_ms):
-                end_ns = max(end_ns, self._deadline_ns + self._overtime_ns)
+        is_late = self._compute_end_ns() <= run.cluster.now_ns()
         # The faults that stay are held until it is clear whether the clients can make progress.
-        is_late = run.cluster.now_ns() >= end_ns and not (
-            has_injected_all and self._health.stalls.is_undecided()
-        )
+        if is_late and has_injected_all and self._health.stalls.is_undecided():
+            is_late = False
         if (ends_with_faults and has_injected_all) or run.interrupt.requested or is_late:
             return True
+
+        # A simulation continues after crashes, because its waits cost nothing.
         exits = None if run.simulated else run.exits
         if exits is not None and (exits.has_crashed_enough or exits.blocks_schedule):
             return True
         run.recording.history_full = len(run.writer.ops) >= self._max_events
         return run.recording.history_full
+
+    def _compute_end_ns(self) -> int:
+        """Return the time limit, plus as much of the overtime as the faults have waited for conditions."""
+        end_ns = self.pacer.end_ns if self.pacer else self._deadline_ns
+        if self._overtime_ns:
+            end_ns += min(self._overtime_ns, int(self._injector.pacer.delay_s * 1e9))
+            # On a busy machine, a slow fault can delay the later ones even before they begin to wait.
+            if self._injector.pacer.has_pending_gate(self._run.plan.spec.time_limit_ms):
+                end_ns = max(end_ns, self._deadline_ns + self._overtime_ns)
+        return end_ns
 
     def _update_progress(self) -> None:
         progress = self._run.progress

@@ -11,12 +11,12 @@ import asyncio
 import contextlib
 import random
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from pathlib import Path
 
 from ...api.clients.client_reports import receiving_reports
-from ...api.cluster import ClientFactory, Cluster
+from ...api.cluster import Cluster
 from ...api.config.nemesis_settings import FAILOVER_REQUIRED
 from ...api.errors import UserError
 from ...api.history.history import HistoryWriter
@@ -36,7 +36,7 @@ from ..health.health_checks import HealthChecks
 from ..planning.nemesis_selection import list_nemesis_limits
 from ..planning.plan import Plan
 from ..probes.events import omit_probes
-from ..probes.session import create_probes
+from ..probes.session import Probes
 from ..recording import EXITED, INTERRUPTED, OUT_OF_TIME, Interrupt, Recording, RunProgress
 from . import startup
 from .client_evidence import record_report
@@ -89,52 +89,93 @@ class Runner:
         history cannot be written.
         """
         plan = self._plan
-        recording = self._recording
         cluster = copy_missing_members(cluster, Cluster)
         view = plan.system.view(plan.topology)
         run = RunContext(
             plan,
             cluster,
             self._make_writer(cluster.now_ns),
-            recording=recording,
+            recording=self._recording,
             interrupt=self._interrupt,
             observe=self._observe,
         )
         cluster.on_event(partial(self._handle_event, run, view))
         if not run.simulated:
             run.writer.batch_writes(asyncio.get_running_loop().call_soon)
+
         try:
             phases = run.attempt("run", self._run_phases(run, view))
             await (phases if run.simulated else _run_until_interrupted(run, phases))
             run.writer.flush()
             _collect_background_errors(run)
         except UserError:
+            # The backend stops the nodes, but it does not know what else the system has created.
             if type(plan.system).clear is not System.clear:
                 await run.stop_cluster()
             raise
         finally:
-            if run.exits is not None:
-                run.exits.close(has_recovered=recording.phases.recovered_ns is not None)
-            if run.driven is not None:
-                run.driven.pool.close()
-            recording.phases.end_ns = recording.end_ns = cluster.now_ns()
-            steps = Counter(cluster.steps) - (run.health.contract.steps if run.health else Counter())
-            recording.steps = dict(sorted(steps.items()))
+            _end_recording(run)
+
         run.show_wait("the nodes to stop", STOP_TIMEOUT_S * 1000)
         await dump_stacks(run)
         await run.stop_cluster()
-        recording.trace_digest = cluster.trace_digest()
+        run.recording.trace_digest = cluster.trace_digest()
+
         run.progress.waiting_for = "the checkers"
         run.progress.deadline_ns = None
         run.begin_phase("check")
 
+    async def _run_phases(self, run: RunContext, view: ClusterView) -> None:
+        """Set up, run the workload under faults, heal, read everything back, and test the final health."""
+        # Start the cluster, and create the initial data.
+        if not await startup.start_cluster(run):
+            return
+        test = self._create_test(run)
+        await startup.set_up_workload(run, test)
+        probes = await startup.set_up_probes(run, test)
+        if probes and probes.probing.changes_other_keys:
+            return  # The caller starts again on a new cluster, without probes.
+        await run.cluster.flush_disks()
+
+        # Prepare the faults, the clients, and the checks that watch them.
+        injector = self._set_up_faults(run, view, probes)
+        group = WorkerGroup(run, test, await startup.prepare_remote_clients(run, test))
+        health = HealthChecks(run.plan, test, group.workers, run.writer, run.recording, run.report)
+        run.health = health
+        self._main = MainPhase(run, group, injector, health)
+        early_end = EarlyEnd(run, group, self._folder, self._ends_early)
+
+        async with _open_clients(run, group, health):
+            # Run the workload under faults, and then heal them.
+            async with recover_from_outages(run, injector):
+                async with _send_probes(run, probes):
+                    await self._main.run()
+                if not run.should_abort:
+                    async with health.probe_recovery(group.run):
+                        await early_end.limit("recovery", heal_and_recover(run, injector))
+
+            # Read everything back. The failovers are counted first, because these reads may move the leader.
+            run.recording.failovers = injector.failovers.summarize() if injector.failovers else None
+            if not run.should_abort:
+                await early_end.limit("reads", FinalPhase(run, group).run())
+
+            # Look for stalls and damaged storage, unless a failure already explains an outage.
+            if run.exits is not None:
+                await run.exits.settle()
+            if not run.is_outage_explained and not run.interrupt.requested:
+                await health.finish(group.run, partial(early_end.limit, "probes"))
+                _require_failover(run, injector)
+
     def _handle_event(self, run: RunContext, view: ClusterView, emitted: NodeEvent) -> None:
+        """Record a node's event, and deal with an exit that no fault caused."""
+        # What chaos's own requests cause must neither aim faults nor count as coverage.
         event = omit_probes(emitted)
         if event is None or (run.health is not None and run.health.contract.has_caused(event)):
             return
         self._recording.events.append(event)
         self._record_event(event)
         view.observe(event)
+
         if event.kind != EXITED or run.is_stopping:
             return
         # An injected fault, such as a full disk, may explain why the node's program exited.
@@ -145,76 +186,14 @@ class Runner:
         else:
             run.exits.handle_exit(event)
 
-    async def _run_phases(self, run: RunContext, view: ClusterView) -> None:
-        plan = self._plan
-        if not await startup.start_cluster(run):
-            return
-        test = self._create_test(run)
-        await startup.set_up_workload(run, test)
-        if probes := create_probes(plan, test, run.writer.ops):
-            run.show_wait("the probes' setup", test.config["setup.timeout.ms"])
-            await probes.set_up()
-            self._recording.probing = probes.probing
-            if probes.probing.changes_other_keys:
-                return
-        await run.cluster.flush_disks()
-        injector = self._injector = self._create_injector(run, view)
-        injector.site.probe_links.hosts = probes.hosts if probes else ()
-        self._recording.waits = injector.pacer.waits
-        if not plan.workload.checks_exits:
-            run.exits = ExitMonitor(
-                plan, run.cluster, injector, run.writer, self._recording.failures, run.report_exit
-            )
-        create_remote_client: ClientFactory | None
-        if run.driven is None:
-            create_remote_client = await startup.prepare_high_load(run)
-        else:
-            create_remote_client = partial(run.driven.create_workload_client, plan.workload, test)
-        group = WorkerGroup(run, test, create_remote_client)
-        health = run.health = HealthChecks(plan, test, group.workers, run.writer, self._recording, run.report)
-        self._main = MainPhase(run, group, injector, health)
-        early_end = EarlyEnd(run, group, self._folder, self._ends_early)
-        reports = contextlib.ExitStack()
-        try:
-            reports.enter_context(receiving_reports(partial(record_report, run, group.workers)))
-            reports.enter_context(health.trace_requests())
-            if run.driven is not None:
-                start_ms = plan.spec.config[START_TIMEOUT.name]
-                run.show_wait("the drivers to start", start_ms)
-                await asyncio.gather(*(worker.open_slow_client(start_ms) for worker in group.workers))
-            async with recover_from_outages(run, injector):
-                async with probes.running(is_simulated=run.simulated) if probes else contextlib.nullcontext():
-                    await self._main.run()
-                if not run.should_abort:
-                    async with health.probe_recovery(group.run):
-                        await early_end.limit("recovery", heal_and_recover(run, injector))
-            # The final reads may move the leader themselves.
-            self._recording.failovers = injector.failovers.summarize() if injector.failovers else None
-            if not run.should_abort:
-                await early_end.limit("reads", FinalPhase(run, group).run())
-            if run.exits is not None:
-                await run.exits.settle()
-            if not run.is_outage_explained and not self._interrupt.requested:
-                await health.finish(group.run, partial(early_end.limit, "probes"))
-                _require_failover(run, injector)
-        except UserError:
-            # Close the clients, or their libraries would print warnings that bury the error message.
-            with contextlib.suppress(Exception):
-                async with asyncio.timeout(CLOSE_TIMEOUT_S):
-                    await group.close()
-            raise
-        finally:
-            reports.close()
-            health.close()
-        run.show_wait("the clients to close", CLOSE_TIMEOUT_S * 1000)
-        if not run.should_abort:
-            await group.close()
-
     @property
     def _pacer(self) -> RunPacer | None:
         return self._main.pacer if self._main else None
 
     def _create_test(self, run: RunContext) -> Test:
+        """Create the workload's view of the run. Its functions look up the injector and the pacer when they
+        are called, because those do not exist yet.
+        """
         spec = self._plan.spec
         return Test(
             system=run.system,
@@ -235,7 +214,21 @@ class Runner:
             has_signatures=has_signatures(spec),
         )
 
+    def _set_up_faults(self, run: RunContext, view: ClusterView, probes: Probes | None) -> Injector:
+        """Create the injector, and the monitor that restarts the nodes which exit without a fault."""
+        injector = self._injector = self._create_injector(run, view)
+        injector.site.probe_links.hosts = probes.hosts if probes else ()
+        run.recording.waits = injector.pacer.waits
+        if not run.plan.workload.checks_exits:
+            run.exits = ExitMonitor(
+                run.plan, run.cluster, injector, run.writer, run.recording.failures, run.report_exit
+            )
+        return injector
+
     def _create_injector(self, run: RunContext, view: ClusterView) -> Injector:
+        """Create the injector of the plan's schedule, or one that proceeds in ticks if the settings ask for
+        it.
+        """
         spec = self._plan.spec
         create: Callable[..., Injector] = Injector
         if tick_ms := spec.config.get(ticks.SETTING.name):
@@ -255,6 +248,33 @@ class Runner:
             config=spec.config,
             kinds={**KINDS, **self._plan.workload.operation_kinds},
         )
+
+
+@contextlib.asynccontextmanager
+async def _open_clients(run: RunContext, group: WorkerGroup, health: HealthChecks) -> AsyncIterator[None]:
+    """Start the drivers, and collect the clients' reports and requests. Close the clients afterwards."""
+    collect_report = partial(record_report, run, group.workers)
+    with contextlib.closing(health), receiving_reports(collect_report), health.trace_requests():
+        try:
+            if run.driven is not None:
+                start_ms = run.plan.spec.config[START_TIMEOUT.name]
+                run.show_wait("the drivers to start", start_ms)
+                await asyncio.gather(*(worker.open_slow_client(start_ms) for worker in group.workers))
+            yield
+        except UserError:
+            # Close the clients, or their libraries would print warnings that bury the error message.
+            with contextlib.suppress(Exception):
+                async with asyncio.timeout(CLOSE_TIMEOUT_S):
+                    await group.close()
+            raise
+
+    run.show_wait("the clients to close", CLOSE_TIMEOUT_S * 1000)
+    if not run.should_abort:
+        await group.close()
+
+
+def _send_probes(run: RunContext, probes: Probes | None) -> contextlib.AbstractAsyncContextManager[None]:
+    return probes.running(is_simulated=run.simulated) if probes else contextlib.nullcontext()
 
 
 async def _run_until_interrupted(run: RunContext, phases: Awaitable[object]) -> None:
@@ -286,6 +306,19 @@ def _require_failover(run: RunContext, injector: Injector) -> None:
     has_waited = injector.failovers is not None and injector.failovers.has_waited
     if seen and seen.untested and has_waited and run.plan.spec.config.get(FAILOVER_REQUIRED.name):
         run.report(seen.untested, code="no-failover")
+
+
+def _end_recording(run: RunContext) -> None:
+    """Stop the exit monitor and the drivers, and record the time and the protocol steps that were reached."""
+    recording = run.recording
+    if run.exits is not None:
+        run.exits.close(has_recovered=recording.phases.recovered_ns is not None)
+    if run.driven is not None:
+        run.driven.pool.close()
+
+    recording.phases.end_ns = recording.end_ns = run.cluster.now_ns()
+    steps_of_checks = run.health.contract.steps if run.health else Counter()
+    recording.steps = dict(sorted((Counter(run.cluster.steps) - steps_of_checks).items()))
 
 
 def _collect_background_errors(run: RunContext) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import cast
 
 from ...api.cluster import ClientFactory
@@ -13,6 +14,7 @@ from ...api.workload import Test
 from ...drivers.pool import START_TIMEOUT
 from ..health.probe_crashes import EXIT_DELAY_S, find_probe_crashes
 from ..planning import high_load
+from ..probes.session import Probes, create_probes
 from ..recording import NODE_EXITED
 from .context import RunContext
 
@@ -26,7 +28,9 @@ async def start_cluster(run: RunContext) -> bool:
     run.begin_phase("start")
     run.show_wait("the nodes to start", config["start.timeout.ms"])
     if ERROR_RESPONSE in run.plan.schedule.kinds:
+        assert run.plan.system.error_injector is not None  # The kind's `prepare` has checked this.
         cast(InjectsErrors, run.cluster).intercept_clients(run.plan.system.error_injector)
+
     try:
         await _start_nodes(run)
         run.show_wait("the cluster to become ready", config["ready.timeout.ms"])
@@ -38,6 +42,7 @@ async def start_cluster(run: RunContext) -> bool:
         if run.simulated or type(error) not in (UserError, MissingFeatureError):
             raise
         raise StartError(*error.args) from error
+
     if run.driven is not None:
         run.show_wait("the driver to start", config[START_TIMEOUT.name])
         await run.driven.verify(run.cluster, config)
@@ -56,6 +61,23 @@ async def set_up_workload(run: RunContext, test: Test) -> None:
         ) from None
 
 
+async def set_up_probes(run: RunContext, test: Test) -> Probes | None:
+    """Create the run's probes, if it has any, and let them try a write and a read."""
+    probes = create_probes(run.plan, test, run.writer.ops)
+    if probes:
+        run.show_wait("the probes' setup", test.config["setup.timeout.ms"])
+        await probes.set_up()
+        run.recording.probing = probes.probing
+    return probes
+
+
+async def prepare_remote_clients(run: RunContext, test: Test) -> ClientFactory | None:
+    """Return the function that creates a client in a driver or a client process, if the run uses either."""
+    if run.driven is not None:
+        return partial(run.driven.create_workload_client, run.plan.workload, test)
+    return await prepare_high_load(run)
+
+
 async def prepare_high_load(run: RunContext) -> ClientFactory | None:
     """Let the clients bypass the proxies if they may, and start the requested client processes. Return
     the function that creates a client in them, or None if the clients run in the harness.
@@ -64,6 +86,7 @@ async def prepare_high_load(run: RunContext) -> ClientFactory | None:
     spec = plan.spec
     if high_load.should_clients_connect_directly(spec, plan.schedule):
         run.cluster.bypass_client_proxies()
+
     count = min(spec.config.get(high_load.CLIENT_PROCESSES.name, 0), spec.concurrency)
     if not count:
         return None
@@ -82,7 +105,8 @@ def _report_failed_starts(run: RunContext) -> None:
     failed = getattr(run.cluster, "failed_starts", ())  # not every backend has it
     run.recording.remarks += failed
     if failed and all(map(run.cluster.running, (*run.cluster.members, *run.plan.topology.service_names))):
-        run.recording.problems[:] = [each for each in run.recording.problems if each.code != NODE_EXITED]
+        problems = run.recording.problems
+        problems[:] = [problem for problem in problems if problem.code != NODE_EXITED]
 
 
 async def _verify_capabilities(run: RunContext) -> bool:
@@ -90,10 +114,12 @@ async def _verify_capabilities(run: RunContext) -> bool:
     plan = run.plan
     required = plan.workload.get_required_capabilities(plan.spec.config)
     if plan.workload.alternative in plan.system.capabilities and not required <= plan.system.capabilities:
-        required = {plan.workload.alternative}
+        required = frozenset({plan.workload.alternative})
+
     try:
         await plan.system.verify_capabilities(run.cluster, frozenset(required))
     except UserError:
+        # A feature also seems to be missing if its request crashed the node.
         if not run.simulated:
             await asyncio.sleep(EXIT_DELAY_S)
         if not _record_crashes(run):
@@ -125,6 +151,7 @@ async def _start_nodes(run: RunContext) -> None:
 
 
 async def _wait_until_ready(run: RunContext) -> None:
+    """Wait until the cluster serves requests. On a timeout, raise `UserError` with one node's log."""
     timeout_ms = run.plan.spec.config["ready.timeout.ms"]
     try:
         await run.within(run.plan.system.ready(run.cluster), timeout_ms)

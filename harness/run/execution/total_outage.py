@@ -36,22 +36,23 @@ async def recover_from_outages(run: RunContext, injector: Injector) -> AsyncIter
 def doubt_failed_recoveries(recording: Recording) -> None:
     """Keep the server from being blamed for an outage that the adapter's `recover` failed to end."""
     if any(problem.code == RECOVER_FAILED for problem in recording.problems):
-        causes = {each.cause for each in recording.failures if each.kind == FAILED_RECOVERY}
+        causes = {failure.cause for failure in recording.failures if failure.kind == FAILED_RECOVERY}
         recording.failures[:] = [
-            replace(each, doubt="the adapter's `recover` failed") if each.cause in causes else each
-            for each in recording.failures
+            replace(failure, doubt="the adapter's `recover` failed") if failure.cause in causes else failure
+            for failure in recording.failures
         ]
 
 
 async def _watch(run: RunContext, injector: Injector) -> None:
+    """Run `recover` if no node serves once `recover.after.ms` has passed since the last fault."""
     cluster = run.cluster
     wait_ms = run.plan.spec.config.get(RECOVER_AFTER.name, RECOVER_AFTER.default)
-    faults = 0
+    started_faults = 0
     due_ns: int | None = None
     while True:
         await asyncio.sleep(POLL_S)
-        if injector.active or injector.start_count != faults:
-            faults = injector.start_count
+        if injector.active or injector.start_count != started_faults:
+            started_faults = injector.start_count
             due_ns = cluster.now_ns() + wait_ms * 1_000_000
         elif due_ns is None or cluster.now_ns() < due_ns:
             continue
@@ -62,7 +63,7 @@ async def _watch(run: RunContext, injector: Injector) -> None:
             if run.exits is not None:
                 run.exits.cancel_trials()
             async with injector.site.lock:
-                if injector.start_count == faults:
+                if injector.start_count == started_faults:  # No fault began while the lock was awaited.
                     await _recover(run)
 
 

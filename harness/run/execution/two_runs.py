@@ -28,6 +28,7 @@ def execute_both_ways(spec: Spec, execute: Callable[[Spec], Outcome]) -> Outcome
     if not (spec.runs_twice and omits_probes(spec)):
         return execute(spec)
     spec = replace(spec, runs_twice=UNSET)
+
     # Only the run with probes decides on the outages, but a limit on loss applies to both.
     on_loss = {key: limit for key, limit in (spec.limits or {}).items() if key == "max-loss"}
     plain = execute(replace(spec, limits=on_loss or UNSET))
@@ -36,12 +37,21 @@ def execute_both_ways(spec: Spec, execute: Callable[[Spec], Outcome]) -> Outcome
     probed = execute(replace(spec, settings={**spec.settings, PROBE_INTERVAL.name: PROBE_INTERVAL.default}))
 
     if _has_found_more(plain.result, probed.result):
-        names = ", ".join(dict.fromkeys(anomaly.name for anomaly in probed.result.anomalies)) or "no anomaly"
-        _add_remark(plain, f"a second run with probes measured the outages, and found {names}", probed.folder)
-        if plain.folder is not None:
-            store.link_latest(plain.folder)
-        return replace(plain, other=probed)
+        return _prefer_plain(plain, probed)
+    return _prefer_probed(plain, probed)
 
+
+def _prefer_plain(plain: Outcome, probed: Outcome) -> Outcome:
+    """Let the run without probes represent the seed, although the other one is newer."""
+    names = ", ".join(dict.fromkeys(anomaly.name for anomaly in probed.result.anomalies)) or "no anomaly"
+    _add_remark(plain, f"a second run with probes measured the outages, and found {names}", probed.folder)
+    if plain.folder is not None:
+        store.link_latest(plain.folder)
+    return replace(plain, other=probed)
+
+
+def _prefer_probed(plain: Outcome, probed: Outcome) -> Outcome:
+    """Let the run with probes represent the seed. Delete the other one if it is valid and lost nothing."""
     loss = plain.result.impact.loss if plain.result.impact else None
     if plain.folder is not None and plain.result.verdict is Verdict.VALID and not (loss and loss.writes):
         store.remove_run_directory(plain.folder)

@@ -49,38 +49,18 @@ class WorkerGroup:
         for worker in self.workers:
             await worker.close()
 
-    async def run(
-        self,
-        generator: Generator,
-        over: Callable[[], bool],
-        deadline_ns: int,
-    ) -> bool:
+    async def run(self, generator: Generator, over: Callable[[], bool], deadline_ns: int) -> bool:
         """Run all workers until the generator is exhausted or `over()` is true, then wait for open operations
-        to complete.
+        to complete. `deadline_ns` is the time at which `over()` is expected to become true.
 
         Return True if the generator was exhausted.
         """
-        start_ns = self._run.recording.phases.main_ns
-        assert start_ns is not None
-        tasks: list[asyncio.Future[bool]] = []
-        for worker in self.workers:
-            worker.stopping = False
-            tasks.append(
-                asyncio.ensure_future(
-                    self._run.attempt(
-                        f"workload '{self._run.plan.spec.workload}'", worker.run(generator, start_ns)
-                    )
-                )
-            )
+        tasks = self._start_workers(generator)
         try:
-            while not over() and not self._run.should_abort and not all(t.done() for t in tasks):
-                if any(t.done() and (t.exception() is not None or not t.result()) for t in tasks):
-                    break
-                self._run.report_progress()
-                left_s = (deadline_ns - self._run.cluster.now_ns()) / 1e9
-                # A checklist can continue after the deadline.
-                await asyncio.wait(tasks, timeout=TICK_S if left_s < 0 else max(min(TICK_S, left_s), 0.001))
-            finished = all(t.done() and t.exception() is None and t.result() for t in tasks)
+            await self._wait_until_over(tasks, over, deadline_ns)
+            is_exhausted = all(task.done() and not _has_failed(task) for task in tasks)
+
+            # A busy worker may finish its operation, whose outcome would otherwise be unknown.
             for worker, task in zip(self.workers, tasks, strict=True):
                 worker.stopping = True
                 if not worker.busy:
@@ -89,11 +69,38 @@ class WorkerGroup:
         finally:
             for task in tasks:
                 task.cancel()
+
         await asyncio.wait(tasks)
-        for error in [task.exception() for task in tasks if not task.cancelled()]:
+        # All errors are retrieved before one is raised, or asyncio would log the others.
+        errors = [task.exception() for task in tasks if not task.cancelled()]
+        for error in errors:
             if error is not None:
                 raise error
-        return finished
+        return is_exhausted
+
+    def _start_workers(self, generator: Generator) -> list[asyncio.Future[bool]]:
+        """Return a task for each worker. Its result is False if the worker raised an exception."""
+        run = self._run
+        start_ns = run.recording.phases.main_ns
+        assert start_ns is not None
+        tasks: list[asyncio.Future[bool]] = []
+        for worker in self.workers:
+            worker.stopping = False
+            work = run.attempt(f"workload '{run.plan.spec.workload}'", worker.run(generator, start_ns))
+            tasks.append(asyncio.ensure_future(work))
+        return tasks
+
+    async def _wait_until_over(
+        self, tasks: Sequence[asyncio.Future[bool]], over: Callable[[], bool], deadline_ns: int
+    ) -> None:
+        """Wait until `over()` is true, the run is aborted, all workers have finished or one has failed."""
+        while not over() and not self._run.should_abort:
+            if all(task.done() for task in tasks) or any(map(_has_failed, tasks)):
+                return
+            self._run.report_progress()
+            left_s = (deadline_ns - self._run.cluster.now_ns()) / 1e9
+            # A checklist can continue after the deadline.
+            await asyncio.wait(tasks, timeout=TICK_S if left_s < 0 else max(min(TICK_S, left_s), 0.001))
 
     async def _wait_for_open_operations(
         self, tasks: Sequence[asyncio.Future[bool]], timeout_s: float
@@ -103,3 +110,7 @@ class WorkerGroup:
             _, pending = await asyncio.wait(tasks, timeout=step_s)
             if not pending or self._run.interrupt.requested or self._run.should_abort:
                 return
+
+
+def _has_failed(task: asyncio.Future[bool]) -> bool:
+    return task.done() and (task.exception() is not None or not task.result())

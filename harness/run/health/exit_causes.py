@@ -69,8 +69,11 @@ class ExitCauses:
         return None
 
     def _find_unsafe_setting(self, power: FaultInterval) -> str | None:
-        others = [each for each in self._faults if each.kind == "power" and each.is_active_at(power.start)]
-        off = {node for each in (power, *others) for node in each.targets} - {*self._topology.clients}
+        """Return the setting that permits an anomaly only because so many nodes were without power."""
+        others = [
+            fault for fault in self._faults if fault.kind == "power" and fault.is_active_at(power.start)
+        ]
+        off = {node for fault in (power, *others) for node in fault.targets} - {*self._topology.clients}
         anyway = list(self._system.get_permitted_anomalies(self._config, Strain()))
         costs = self._system.get_permitted_anomalies(self._config, Strain(without_power=len(off)))
         return next((f"{cost.setting}={cost.value}" for cost in costs if cost not in anyway), None)
@@ -94,8 +97,9 @@ class ExitCauses:
         that of one thread or child process.
         """
         growth = read_log_growth(folder)
-        exits = [e for e in events if e.kind == get_event_kind(Exited)]
+        exits = [event for event in events if event.kind == get_event_kind(Exited)]
         for node in (node.name for node in self._topology.nodes):
+            exit_times = [event.time for event in exits if event.node == node]
             lines = read_server_log(folder, node, growth.get(node, ()))
             for line, text in _iter_panics(lines):
                 log = drop_declared_entries(text, self._system.intentional_exits)
@@ -103,17 +107,19 @@ class ExitCauses:
                     continue
                 if line.time is None or line.time > end_ns or self._is_explained(node, line.time, log):
                     continue
-                if not any(e.node == node and abs(e.time - line.time) < EXIT_WINDOW_NS for e in exits):
-                    error = find_first_error(log)
-                    summary = f"{node} panicked at {format_seconds(line.time)}"
-                    yield Failure(
-                        kind=CRASH,
-                        node=node,
-                        time=line.time,
-                        summary=summary,
-                        error=error.text,
-                        cause=error.cause,
-                    )
+                if any(abs(time - line.time) < EXIT_WINDOW_NS for time in exit_times):
+                    continue  # The panic ended the node, so the exit monitor has dealt with it.
+
+                error = find_first_error(log)
+                summary = f"{node} panicked at {format_seconds(line.time)}"
+                yield Failure(
+                    kind=CRASH,
+                    node=node,
+                    time=line.time,
+                    summary=summary,
+                    error=error.text,
+                    cause=error.cause,
+                )
 
     def _is_explained(self, node: str, time: int, log: str) -> bool:
         # Many servers do not shut down cleanly, which loses nothing.
@@ -132,4 +138,4 @@ def _iter_panics(lines: Iterator[LogLine]) -> Iterator[tuple[LogLine, str]]:
     """Yield the first line of each panic, and its text with the lines after it."""
     for line in lines:
         if is_panic(line.text):
-            yield line, "\n".join(each.text for each in (line, *islice(lines, TRACE_LINES)))
+            yield line, "\n".join(part.text for part in (line, *islice(lines, TRACE_LINES)))

@@ -89,7 +89,9 @@ class ExitMonitor:
         """The exits of each node since it was last healthy."""
         self._waiting: dict[str, None] = {}
         self._trials: dict[str, int] = {}
-        """The length of the history at the start of each node that is on trial."""
+        """The length of the history at the start of each node that is on trial: it was started while no
+        fault was active, and is not known to be healthy yet.
+        """
         self._crashes: Counter[str] = Counter()
         self._waits: list[asyncio.Timeout] = []
         self._restarting: asyncio.Task[None] | None = None
@@ -101,7 +103,7 @@ class ExitMonitor:
     def is_hopeless(self) -> bool:
         """True if the rest of the run cannot change its verdict."""
         is_proven = any(
-            each and not self._is_accepted(each) and not each.doubt for each in self.lost.values()
+            failure and not self._is_accepted(failure) and not failure.doubt for failure in self.lost.values()
         )
         cannot_serve = self._has_lost_service or set(self._cluster.members) <= self.lost.keys()
         return is_proven or self.error is not None or cannot_serve
@@ -146,26 +148,25 @@ class ExitMonitor:
             self._examine(event, ended)
 
     def _examine(self, event: NodeEvent, ended: NodeExit) -> None:
-        node = event.node
-        time = event.time
-        excess = self._injector.tolerance.exceeded if self._injector.tolerance else None
-        plan = self._plan
-        history = self._writer.to_history()
-        causes = ExitCauses(plan.system, plan.spec.config, plan.topology, history, excess)
+        """Record an exit as a crash, or give the node up if the server is not to blame."""
+        node, time, plan = event.node, event.time, self._plan
         log = drop_verbose_entries(ended.log, plan.system.verbose_entries)
         log = drop_survived_messages(log, plan.system.intentional_exits, ended.code)
         error = find_first_error(log, ended.code)
+
+        # An excuse shows that the node was right to exit. A doubt shows that the cause may lie elsewhere.
+        excess = self._injector.tolerance.exceeded if self._injector.tolerance else None
+        causes = ExitCauses(plan.system, plan.spec.config, plan.topology, self._writer.to_history(), excess)
         is_trial = self._end_trial(node)
         excuse = causes.find_excuse(node, time, log)
         doubt = causes.find_intolerable_fault(node, time)
         if not doubt and (is_trial or not excuse):
             doubt = find_environmental_cause(log, ended.code)
         if doubt:
-            problem = (
-                f"{describe_unexpected_exit(event, error.text)}; the server is not blamed, because {doubt}"
-            )
-            self._give_up(node, None, problem)
+            described = describe_unexpected_exit(event, error.text)
+            self._give_up(node, None, f"{described}; the server is not blamed, because {doubt}")
             return
+
         was_starting = not ended.listened and not error.is_panic
         how = "exited" if excuse or was_starting else "crashed"
         failure = Failure(
@@ -199,10 +200,11 @@ class ExitMonitor:
         """Give the node up or start it again, after an exit."""
         exits = self._exits[node]
         last = exits[-1].failure
-        trials = [each.failure.cause for each in exits if each.is_trial]
-        is_alike = trials[-CONFIRMING_STARTS:] == [last.cause] * CONFIRMING_STARTS
-        if is_alike or len(trials) >= MAX_FAILED_STARTS:
-            self._give_up(node, self._describe_failed_recovery(node, is_alike))
+        trial_causes = [one.failure.cause for one in exits if one.is_trial]
+        is_alike = trial_causes[-CONFIRMING_STARTS:] == [last.cause] * CONFIRMING_STARTS
+
+        if is_alike or len(trial_causes) >= MAX_FAILED_STARTS:
+            self._give_up(node, self._merge_failed_starts(node, is_alike))
         elif self._crashes[last.signature] >= 2 * ENOUGH_CRASHES:
             self._give_up(node, exits.pop().failure)
         elif self._is_closed:
@@ -213,27 +215,34 @@ class ExitMonitor:
             if not self.is_restarting:
                 self._restarting = asyncio.ensure_future(self._restart_waiting_nodes())
 
-    def _describe_failed_recovery(self, node: str, is_alike: bool) -> Failure:
+    def _merge_failed_starts(self, node: str, is_alike: bool) -> Failure:
+        """Replace the node's failed starts with one failed recovery. Its other exits remain crashes."""
         exits = self._exits[node]
-        last = exits[-1].failure
-        starts = [e for e in exits if e.was_starting or e.is_trial or e.failure.cause == last.cause]
-        self._exits[node] = [each for each in exits if each not in starts]
-        first = next(each.failure for each in starts if each.failure.cause == last.cause)
-        has_writes = any(
-            op.type == "ok" and not op.is_fault and op.f not in READ_ONLY_FUNCTIONS for op in self._writer.ops
-        )
-        is_new = not has_writes and len(self._cluster.members) == 1
-        doubt = "" if is_alike else "its errors differ, so the cause is not established"
-        others = [each for each in self.lost if not self._cluster.running(each)]
-        if others and exits[-1].was_starting:
-            doubt = f"it may need {others[0]}, which is not running"
+        last = exits[-1]
+        cause = last.failure.cause
+        starts = [one for one in exits if one.was_starting or one.is_trial or one.failure.cause == cause]
+        self._exits[node] = [one for one in exits if one not in starts]
+
+        first = next(start.failure for start in starts if start.failure.cause == cause)
+        is_new = not self._has_acknowledged_write() and len(self._cluster.members) == 1
         return msgspec.structs.replace(
             first,
             kind=FAILED_RECOVERY,
             summary=f"{node} does not start on its own data, and has exited {len(starts)} times in a row",
-            doubt=doubt,
+            doubt=self._find_other_cause(last, is_alike),
             excuse="it held no acknowledged write yet, so this is not a violation" if is_new else "",
         )
+
+    def _has_acknowledged_write(self) -> bool:
+        ops = self._writer.ops
+        return any(op.type == "ok" and not op.is_fault and op.f not in READ_ONLY_FUNCTIONS for op in ops)
+
+    def _find_other_cause(self, last: _Exit, is_alike: bool) -> str:
+        """Return why the node's own data may not be the cause of its failed starts, or an empty string."""
+        stopped = [node for node in self.lost if not self._cluster.running(node)]
+        if stopped and last.was_starting:
+            return f"it may need {stopped[0]}, which is not running"
+        return "" if is_alike else "its errors differ, so the cause is not established"
 
     def _give_up(self, node: str, failure: Failure | None, problem: str = "") -> None:
         self._record_crashes(node, has_recovered=False)
@@ -261,6 +270,9 @@ class ExitMonitor:
         return is_accepted(failure.signature, self._plan.spec.accept)
 
     async def _restart_waiting_nodes(self) -> None:
+        """Start the nodes that have exited. One that keeps exiting waits until no fault is active, because
+        only then does a failed start prove anything.
+        """
         cluster = self._cluster
         site = self._injector.site
         while self._waiting:
@@ -274,7 +286,8 @@ class ExitMonitor:
                         self._waiting.pop(node, None)
                     elif node in self._waiting and (is_quiet or len(self._exits[node]) < ENOUGH_CRASHES):
                         del self._waiting[node]
-                        self._trials |= {node: len(self._writer.ops)} if is_quiet else {}
+                        if is_quiet:
+                            self._trials[node] = len(self._writer.ops)
                         await self._start(node)
                 if is_quiet and self._trials:
                     await self._watch_trials()
@@ -331,7 +344,7 @@ class ExitMonitor:
         """Discount the starts so far, because the nodes were waiting for an operator."""
         self._trials.clear()
         for node, exits in self._exits.items():
-            self._exits[node] = [each._replace(is_trial=False) for each in exits]
+            self._exits[node] = [one._replace(is_trial=False) for one in exits]
         self._interrupt_waits()
 
     async def settle(self) -> None:

@@ -44,6 +44,7 @@ class FailingKeys:
         """The key of the last successful operation of each group."""
 
     def record(self, op: Invocation, done: Completion) -> None:
+        """Remember whether an idempotent operation of a key worked, so that it can be repeated later."""
         group = REPEATABLE.get(op.f)
         if not isinstance(op.key, _KEY_TYPES):
             if group == READ and op.key is None:
@@ -56,6 +57,7 @@ class FailingKeys:
             self._worked.discard(op.key)
         if group is None:
             return
+
         if done.type == "ok":
             self._worked.add(op.key)
             self.last_worked[group] = op.key

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from ...api.fault_kind import fault_kinds
 from ...api.history.ops import Op
 from ...api.system import System
+from ...api.topology import Link
 
 TRANSIENT = frozenset(
     {"stop", "crash-at", "rolling-restart", "kill-at-file", "hand-over", "admin", "compact", "defragment"}
@@ -62,17 +63,21 @@ class FaultState:
                 self._observe(op)
 
     def _observe(self, op: Op) -> None:
+        """Update the active faults with one event of the injector."""
         self.changed_ns = op.time
         step = _Step(fault=op.value.get("fault"), f=op.f)
         if not self._is_restart(step):
             self.disturbed_ns = op.time
+
+        # The state is unknown while a fault begins or ends, and stays so after an unknown outcome.
         if op.type in ("invoke", "info"):
             self._changing.add(step)
             return
         self._changing.discard(step)
+
         targets = {*map(tuple, op.value.get("links") or ())} or {*(op.value.get("targets") or ())}
         kind = fault_kinds().get(op.f)
-        if kind is None:
+        if kind is None:  # The event ends a fault, and is named after the kind's `undo`.
             if op.value.get("verified") and step in self._active:
                 self._active[step].targets.difference_update(targets)
         elif op.type == "ok" and targets:
@@ -101,27 +106,35 @@ class FaultState:
 
         Return None unless the other nodes and all clients are free of faults.
         """
-        absent = set()
-        cut = set()
-        for name, targets in self._active.values():
-            if name == "partition":
+        absent: set[str] = set()
+        cut: set[Link] = set()
+        for kind, targets in self._active.values():
+            if kind == "partition":
                 cut |= targets
-            elif fault_kinds()[name].leaves in ("stopped", "stalled"):
+            elif fault_kinds()[kind].leaves in ("stopped", "stalled"):
                 absent |= targets
             elif targets:
                 return None
-        absent |= {
-            node
-            for node in nodes
-            if 2 * sum({(node, other), (other, node)} <= cut for other in nodes) > len(nodes)
-        }
-        present = set(nodes) - absent
-        # A node that is cut off only partly, or in one direction, can keep disrupting the others.
-        cuts_only_absent = all(not absent.isdisjoint(link) for link in cut)
-        is_symmetric = all(link[::-1] in cut for link in cut if set(link) <= set(nodes))
-        is_uniform = all(
-            len({(node, other) in cut for other in present}) == 1 for node in absent if node in nodes
-        )
-        is_clean = cuts_only_absent and is_symmetric and is_uniform
-        is_majority = absent <= set(nodes) and 2 * len(present) > len(nodes)
-        return frozenset(absent) if is_clean and is_majority and not self._changing else None
+
+        # A node is also absent if it is cut off from a majority in both directions.
+        for node in nodes:
+            unreachable = sum({(node, other), (other, node)} <= cut for other in nodes)
+            if 2 * unreachable > len(nodes):
+                absent.add(node)
+
+        is_minority = absent <= set(nodes) and 2 * len(set(nodes) - absent) > len(nodes)
+        if self._changing or not is_minority or not _is_clean_cut(cut, absent, set(nodes)):
+            return None
+        return frozenset(absent)
+
+
+def _is_clean_cut(cut: set[Link], absent: set[str], nodes: set[str]) -> bool:
+    """Return True if each of the cut links has an absent end, and each absent node has lost all of its links
+    to the present nodes or none.
+
+    A node that is cut off only partly, or in one direction, can keep disrupting the others.
+    """
+    cuts_only_absent = all(not absent.isdisjoint(link) for link in cut)
+    is_symmetric = all(link[::-1] in cut for link in cut if set(link) <= nodes)
+    is_uniform = all(len({(node, other) in cut for other in nodes - absent}) == 1 for node in absent)
+    return cuts_only_absent and is_symmetric and is_uniform

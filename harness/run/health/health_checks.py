@@ -27,7 +27,7 @@ from ..clients.workers import OPEN, Worker
 from ..planning.harness_settings import STALL_TIMEOUT, STORAGE_CHECK_TIMEOUT
 from ..planning.high_load import HIGH_RATE
 from ..planning.plan import Plan
-from ..recording import EXITED, Recording
+from ..recording import EXITED, RECOVERY_TIMEOUT, Recording
 from . import log_probe
 from .exit_causes import ExitCauses
 from .failing_keys import READ, WRITE, Probes
@@ -44,7 +44,7 @@ The number is the expected end, in nanoseconds.
 """
 Limit = Callable[[Awaitable[None]], Awaitable[bool]]
 """Awaits a check that may wait for a timeout. Returns False if it has ended the run instead."""
-SYMPTOMS = ("recovery-timeout", "final-timeout", CHECK_FAILED)
+SYMPTOMS = (RECOVERY_TIMEOUT, "final-timeout", CHECK_FAILED)
 """The codes of the problems that a stall causes. Any other problem may have caused the stall."""
 MAX_SUSPECTS = 6
 """How many replaced drivers are kept running, to be tested at the end."""
@@ -93,6 +93,7 @@ class HealthChecks:
         scope = read_names(test.config, ALLOWED) + read_names(test.config, BLAMED)
         if self._pool is not None and "client-stuck" not in scope:
             self._pool.max_suspects = MAX_SUSPECTS
+
         self.stalls = StallMonitor(
             plan, self._cluster, writer.ops, recording.failures, self._find_doubt, self._is_retrying
         )
@@ -112,6 +113,7 @@ class HealthChecks:
         """Runs while all nodes run without faults, but a majority of them is not known to have started."""
         self._start_epoch = _Epoch(disturbed_ns=0, exits=0)
         self._has_never_started = False
+
         if not self._simulated:
             # A Kafka consumer can be stuck although its polls succeed.
             is_busy = plan.spec.rate >= HIGH_RATE and not self._uses_kafka
@@ -148,7 +150,7 @@ class HealthChecks:
     def _find_doubt(self) -> str:
         if self._recording.excess is not None:
             return self._recording.excess.description
-        has_problems = any(each.code not in SYMPTOMS for each in self._recording.problems)
+        has_problems = any(problem.code not in SYMPTOMS for problem in self._recording.problems)
         if has_problems or (self._pool is not None and any(self._pool.list_problems())):
             return "another problem of this run may be the cause"
         return ""
@@ -176,6 +178,8 @@ class HealthChecks:
         ):
             self._start_clock = None
             return
+
+        # A further fault or exit lets the nodes start over, so the clock does too.
         exits = sum(event.kind == EXITED for event in self._recording.events)
         epoch = _Epoch(disturbed_ns=faults.disturbed_ns, exits=exits)
         if self._start_clock is None or epoch != self._start_epoch:
@@ -202,6 +206,7 @@ class HealthChecks:
             if self.is_dead and not has_ended.is_set():
                 block.reschedule(asyncio.get_running_loop().time())
 
+        # This timeout has no deadline. `probe` lets it expire, which cancels the block.
         block = asyncio.timeout(None)
         probing = asyncio.ensure_future(probe(block))
         try:
@@ -217,6 +222,9 @@ class HealthChecks:
             await cancel_and_await_tasks([probing])
 
     async def _read_until_recovered(self, run_workers: RunWorkers, has_ended: asyncio.Event) -> None:
+        """If the recovery is slow, repeat the workload's last reads until one succeeds, a hang is proven or
+        `has_ended` is set.
+        """
         phases = self._recording.phases
         timeout_ns = self._test.config["recovery.timeout.ms"] * 1_000_000
         # An earlier start would take away time that the cluster is allowed for its recovery.
@@ -228,6 +236,7 @@ class HealthChecks:
                 return
             if phases.healed_ns is not None and self._is_start_overdue():
                 break
+
         if not (reads := self.stalls.keys.list_reads()):
             return
         began_ns = self._cluster.now_ns()
@@ -277,6 +286,7 @@ class HealthChecks:
         """Run the checks that follow the final reads."""
         if self._final_clock is not None and self._final_clock.is_starved(self.stalls.timeout_s):
             self._recording.is_overloaded = True
+
         if self._recording.phases.healed_ns is not None:
             await self._inspect_storage()
             if not self._simulated and not self.may_cause_exit:
@@ -286,9 +296,10 @@ class HealthChecks:
                 # Only reads, which rarely fail at the end. Further writes would alter most simulated runs.
                 await self._probe_keys(run_workers, READ)
                 await self._probe_log()
+
         self.stalls.finish()
         await self._check_contract()
-        if any(each.code == "recovery-timeout" for each in self._recording.problems):
+        if any(problem.code == RECOVERY_TIMEOUT for problem in self._recording.problems):
             await limit(self._examine_recovery())
         if self._watching is not None and self._watching.done():
             self._watching.result()
@@ -312,14 +323,17 @@ class HealthChecks:
         return causes.find_intolerable_fault(node, self._cluster.now_ns()) or ""
 
     async def _inspect_storage(self) -> None:
+        """Run the system's integrity check at the nodes that are free of faults, and compare their data."""
         plan, cluster, config = self._plan, self._cluster, self._test.config
-
         self.stalls.faults.update()
-        if (absent := self.stalls.faults.find_absent(cluster.members)) is None and plan.spec.final != "all":
-            return
+        absent = self.stalls.faults.find_absent(cluster.members)
+        if absent is None and plan.spec.final != "all":
+            return  # The faults that stay leave no healthy majority.
+
         self._show_wait("the checks of the storage", config[STORAGE_CHECK_TIMEOUT.name])
-        nodes = plan.system.list_read_replicas(cluster, config) or cluster.members
-        nodes = [n for n in nodes if n in cluster.members and n not in (absent or ()) and cluster.running(n)]
+        replicas = plan.system.list_read_replicas(cluster, config) or cluster.members
+        present = set(cluster.members).difference(absent or ())
+        nodes = [node for node in replicas if node in present and cluster.running(node)]
         inspection = StorageInspection(
             self._test.system,
             cluster,
@@ -328,6 +342,7 @@ class HealthChecks:
             self._find_intolerable_fault,
             simulated=self._simulated,
         )
+
         self.may_cause_exit = True
         await inspection.run(nodes, compare=self._recording.phases.recovered_ns is not None)
         self.may_cause_exit = bool(inspection.problems)
@@ -377,7 +392,7 @@ class HealthChecks:
         recording, config = self._recording, self._test.config
         if not config.get(FINAL_CONTRACT.name) or self._pool is not None:
             return
-        has_ended_early = any(each.ended_run for each in recording.failures)
+        has_ended_early = any(failure.ended_run for failure in recording.failures)
         if has_ended_early or recording.phases.recovered_ns is None or not recording.has_finished_reads:
             return
         self._show_wait("the contract checks", config["final.timeout.ms"])
@@ -387,26 +402,11 @@ class HealthChecks:
 
     async def _probe_log(self) -> None:
         """Test the partitions and coordinators of a log that may still be failing."""
-        topology = self._plan.topology
-        if not self._uses_kafka or topology.applications or not topology.clients:
+        suspects = self._list_log_suspects()
+        first_node = self._plan.topology.nodes[0].name
+        if not suspects or self.stalls.stalled or self._find_intolerable_fault(first_node):
             return
-        subjects = dict(topology.subjects)
-        if not self._simulated:
-            if self._recording.phases.recovered_ns is None or self.stalls.faults.untolerated:
-                return
-            # A real server may lack the coordinators that the workload's settings do not use.
-            subjects = {log_probe.PARTITION: subjects.get(log_probe.PARTITION, ())}
-        if "liveness" in self._plan.workload.checkers:
-            subjects.pop(log_probe.TRANSACTION, None)  # That checker reports `producer-stuck`.
-        was_read_back = self._recording.phases.read_back_ns is not None
-        suspects = log_probe.list_suspects(
-            self._writer.ops,
-            subjects,
-            was_read_back=was_read_back,
-            adds_idle=bool(self._test.config.get(FINAL_PROGRESS.name)),
-        )
-        if not suspects or self.stalls.stalled or self._find_intolerable_fault(topology.nodes[0].name):
-            return
+
         timeout_s = self.stalls.timeout_s
         self._show_wait("new clients to use the partitions", timeout_s * 1000)
         clock = self._final_clock = FairClock(self._cluster, self._cluster.members)
@@ -414,12 +414,36 @@ class HealthChecks:
         failure = await log_probe.find_stall(
             self._test, suspects, timeout_s, self._find_doubt(), retry_s, self._recording.attempts
         )
+
+        # A stall is proven only if all nodes ran, and had the CPU time that they needed.
         if failure is None or not all(map(self._cluster.running, self._cluster.members)):
             return
         if not self._simulated and (clock.is_blind or clock.is_starved(timeout_s)):
             doubt = failure.doubt or "the nodes and the clients are not known to have had enough CPU time"
             failure = msgspec.structs.replace(failure, doubt=doubt)
         self._recording.failures.append(failure)
+
+    def _list_log_suspects(self) -> list[log_probe.Suspect]:
+        """Return the partitions and coordinators that should work by now, but have not been seen to."""
+        topology = self._plan.topology
+        if not self._uses_kafka or topology.applications or not topology.clients:
+            return []
+
+        subjects = dict(topology.subjects)
+        if not self._simulated:
+            if self._recording.phases.recovered_ns is None or self.stalls.faults.untolerated:
+                return []
+            # A real server may lack the coordinators that the workload's settings do not use.
+            subjects = {log_probe.PARTITION: subjects.get(log_probe.PARTITION, ())}
+        if "liveness" in self._plan.workload.checkers:
+            subjects.pop(log_probe.TRANSACTION, None)  # That checker reports `producer-stuck`.
+
+        return log_probe.list_suspects(
+            self._writer.ops,
+            subjects,
+            was_read_back=self._recording.phases.read_back_ns is not None,
+            adds_idle=bool(self._test.config.get(FINAL_PROGRESS.name)),
+        )
 
     async def _settle_stall(self, run_workers: RunWorkers) -> None:
         """Read once if the writes have stalled and no read was tried, because the signature depends on it."""
@@ -446,31 +470,36 @@ class HealthChecks:
         """Report a cluster whose nodes all run but that stays unhealthy, if they had the CPU and left
         it unused.
         """
-        cluster = self._cluster
-        timeout_s = self._test.config["recovery.timeout.ms"] / 1000
-        clock = self._recovery_clock
         if not self._is_recovery_due():
             return
+        timeout_s = self._test.config["recovery.timeout.ms"] / 1000
         if self._simulated:
-            if await self._recovers_within(LATE_RECOVERY_TIMEOUTS * timeout_s):
-                return
+            is_stuck = not await self._recovers_within(LATE_RECOVERY_TIMEOUTS * timeout_s)
         else:
-            if clock is None or clock.is_blind:
-                return
-            self._show_wait("the cluster to recover", timeout_s * 1000)
-            recovery = asyncio.ensure_future(self._plan.system.recovered(cluster))
-            began_s = clock.seconds
-            try:
-                while clock.seconds < max(timeout_s, began_s + RETRY_S):
-                    await asyncio.wait([recovery], timeout=SAMPLE_S)
-                    if recovery.done() or not clock.is_worth_waiting(timeout_s + self.stalls.timeout_s):
-                        return
-            finally:
-                await cancel_and_await_tasks([recovery])
-            if clock.busiest_seconds > BUSY_SHARE * clock.seconds:
-                return
-        if all(map(cluster.running, cluster.members)):
+            is_stuck = await self._stays_idle_and_unhealthy(timeout_s)
+        if is_stuck and all(map(self._cluster.running, self._cluster.members)):
             self._report_never_healthy()
+
+    async def _stays_idle_and_unhealthy(self, timeout_s: float) -> bool:
+        """Watch a real cluster until it has had `timeout_s` to recover, not counting its waits for a CPU.
+        Return False if it recovers, if a node is still busy, or if the machine is too slow to tell.
+        """
+        clock = self._recovery_clock
+        if clock is None or clock.is_blind:
+            return False
+
+        self._show_wait("the cluster to recover", timeout_s * 1000)
+        recovery = asyncio.ensure_future(self._plan.system.recovered(self._cluster))
+        # Even if that time has passed, the new health check needs a while to succeed.
+        until_s = max(timeout_s, clock.seconds + RETRY_S)
+        try:
+            while clock.seconds < until_s:
+                await asyncio.wait([recovery], timeout=SAMPLE_S)
+                if recovery.done() or not clock.is_worth_waiting(timeout_s + self.stalls.timeout_s):
+                    return False
+        finally:
+            await cancel_and_await_tasks([recovery])
+        return clock.busiest_seconds <= BUSY_SHARE * clock.seconds
 
     async def _recovers_within(self, timeout_s: float) -> bool:
         try:
@@ -486,17 +515,23 @@ class HealthChecks:
         may_need_operator = self._plan.system.serves_with == "operator" and len(self._cluster.members) > 1
         if self.stalls.stalled or may_need_operator or self._recording.excess:
             return False
+
         # A simulated fault leaves nothing behind but the data that it destroyed. A real one may, for example,
         # leave a server read-only until an operator steps in.
-        first = self._plan.topology.nodes[0].name
-        if self._find_intolerable_fault(first) if self._simulated else faults.untolerated:
+        first_node = self._plan.topology.nodes[0].name
+        has_lasting_fault = (
+            self._find_intolerable_fault(first_node) if self._simulated else faults.untolerated
+        )
+        if has_lasting_fault:
             return False
+
         if not faults.changed_ns or not faults.has_healed_network or self._recording.phases.recovered_ns:
             return False
         # A short timeout is a way to end a run early, and not a promise that the system recovers so quickly.
         return bool(config["recovery.timeout.ms"] >= config[STALL_TIMEOUT.name])
 
     def _report_never_healthy(self) -> None:
+        """Record the failure that the cluster did not recover although all its nodes ran."""
         timeout_s = self._test.config["recovery.timeout.ms"] / 1000
         self._recording.failures.append(
             Failure(

@@ -24,20 +24,25 @@ class LogContract:
         return self._has_begun and event.kind != EXITED and SCRATCH_PREFIX in str(event.fields)
 
     async def check(self, test: Test, capabilities: Collection[str], recording: Recording) -> None:
+        """Run the contract checks of the system's client, if it has any. Record each violation as a failure,
+        and the checks that could not be made as remarks.
+        """
         cluster, host = test.cluster, test.topology.clients[0]
         log = test.system.client("log", cluster, host, test.config)
         if not isinstance(log, ContractChecks):
             return
+
         names = (name.rpartition("/") for name in test.topology.subjects.get("leader", ()))
         partitions = [TopicPartition(topic, int(index)) for topic, _, index in names]
         self._has_begun = True
         before = Counter(cluster.steps)
         findings = await cluster.client_host(host).spawn(log.check_contract(capabilities, partitions))
         self.steps = Counter(cluster.steps) - before
-        untested: dict[str, list[str]] = {}
+
+        untested_by_reason: dict[str, list[str]] = {}
         for finding in findings:
             if not finding.is_violation:
-                untested.setdefault(finding.detail, []).append(finding.check)
+                untested_by_reason.setdefault(finding.detail, []).append(finding.check)
                 continue
             recording.failures.append(
                 Failure(
@@ -51,4 +56,5 @@ class LogContract:
                     may_be_symptom=True,
                 )
             )
-        recording.remarks += [f"untested: {', '.join(checks)}: {why}" for why, checks in untested.items()]
+        for reason, checks in untested_by_reason.items():
+            recording.remarks.append(f"untested: {', '.join(checks)}: {reason}")

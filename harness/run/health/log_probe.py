@@ -42,16 +42,31 @@ def list_suspects(
     """
     if not any(op.type == "ok" and GROUPS.get(op.f) == WRITE for op in ops):
         return []
-    since = max((op.index for op in ops if op.is_fault), default=-1)
-    last = {(op.f, str(op.key)): op for op in ops if op.index > since and op.type != "invoke"}
-    suspects = [Suspect(kind, n) for kind in (PARTITION, GROUP, TRANSACTION) for n in subjects.get(kind, ())]
-    if not was_read_back or any(op.extra.get("reached") is False for op in last.values()):
-        return suspects
-    failing = {Suspect(PARTITION, key) for (f, key), op in last.items() if f == "send" and op.type != "ok"}
+
+    latest = _find_latest_completions(ops)
+    if not was_read_back or any(op.extra.get("reached") is False for op in latest.values()):
+        kinds = (PARTITION, GROUP, TRANSACTION)
+        return [Suspect(kind, name) for kind in kinds for name in subjects.get(kind, ())]
+
+    failing = _list_failing_partitions(ops, latest, adds_idle=adds_idle)
+    return [Suspect(PARTITION, name) for name in subjects.get(PARTITION, ()) if name in failing]
+
+
+def _find_latest_completions(ops: Sequence[Op]) -> dict[tuple[str, str], Op]:
+    """Return the last completion for each function and key since a fault last began or ended."""
+    last_fault = max((op.index for op in ops if op.is_fault), default=-1)
+    return {(op.f, str(op.key)): op for op in ops if op.index > last_fault and op.type != "invoke"}
+
+
+def _list_failing_partitions(
+    ops: Sequence[Op], latest: Mapping[tuple[str, str], Op], *, adds_idle: bool
+) -> set[str]:
+    last_sends = {partition: op for (f, partition), op in latest.items() if f == "send"}
+    failing = {partition for partition, op in last_sends.items() if op.type != "ok"}
     if adds_idle:
         written = {str(op.key) for op in ops if op.f == "send" and op.type == "ok"}
-        failing |= {Suspect(PARTITION, key) for key in written if ("send", key) not in last}
-    return [each for each in suspects if each in failing]
+        failing |= written - last_sends.keys()
+    return failing
 
 
 async def find_stall(
@@ -72,6 +87,7 @@ async def find_stall(
     timeout_s += hidden_s
 
     async def probe(suspect: Suspect) -> Failure | None:
+        """Use the suspect with one new client after another, until one succeeds or the stall is proven."""
         began_ns = cluster.now_ns()
         attempts = 0
         while True:
@@ -86,6 +102,7 @@ async def find_stall(
             if attempts >= MIN_TIMEOUTS and cluster.now_ns() - began_ns >= timeout_s * 1e9:
                 break
             await asyncio.sleep(PAUSE_S)
+
         return Failure(
             kind=STALL,
             node="",
@@ -134,17 +151,21 @@ class _Attempt:
         return not self.error
 
     async def _write_and_read(self, name: str) -> None:
+        """Append a record to the partition `name`, and wait until a consumer receives a new record."""
         topic, _, index = name.rpartition("/")
         partition = TopicPartition(topic, int(index))
         self.step = f"fetch the end offset of {name}"
         if partition.partition >= await self._log.partitions(topic):
             return  # The workload ended before it had added this partition.
+
         consumer = await self._open_consumer()
         await consumer.assign([partition])
         consumer.seek(partition, (await consumer.end_offsets([partition]))[partition])
+
         self.group, self.step = WRITE, f"write to {name}"
         producer = await self._open_producer()
         await producer.send(topic, PROBE.encode(), key=PROBE.encode(), partition=partition.partition)
+
         self.group, self.step = READ, f"read a new record of {name}"
         while not await consumer.poll(timeout_ms=1_000):
             pass

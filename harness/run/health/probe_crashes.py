@@ -13,6 +13,7 @@ EXIT_DELAY_S = 0.5
 
 
 def find_probe_crashes(cluster: Cluster) -> Iterator[Failure]:
+    """Yield a crash for each node that has exited. It is in doubt if something else may be the cause."""
     lost = [name for name in cluster.topology.service_names if not cluster.running(name)]
     for node in cluster.members:
         if not cluster.running(node) and (ended := cluster.get_last_exit(node)):

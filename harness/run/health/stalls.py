@@ -122,7 +122,9 @@ class StallMonitor:
         self._unsettled: Failure | None = None
         """A stall of writes during which no read was tried. The next read decides whether it is total."""
         self._since_ns = -1
+        """When a fault last began or ended."""
         self._absent = cast("frozenset[str] | None", None)
+        """The minority of the nodes that faults have taken away, or None if the faults do more than that."""
         self._has_recovered = False
         self.stalled: set[str] = set()
         """The groups of operations that have stalled since a fault last began or ended."""
@@ -141,26 +143,36 @@ class StallMonitor:
         """
         group = GROUPS.get(op.f, "")
         now_ns = self._cluster.now_ns()
+        has_succeeded = done.type == "ok"
         self.keys.record(op, done)
-        if self._unsettled is not None and (done.type == "ok" or group in (READ, OPEN)):
-            self._settle(is_total=done.type != "ok")
-        if done.type != "ok" and group in (READ, OPEN):
-            self._read_failed_ns = now_ns
-        if done.type == "ok":
+        # A stall of writes is total if a read fails before anything succeeds.
+        if self._unsettled is not None and (has_succeeded or group in (READ, OPEN)):
+            self._settle(is_total=not has_succeeded)
+
+        if has_succeeded:
+            # Any success also shows that a client can be opened.
             self._succeeded_ns[group] = self._succeeded_ns[OPEN] = now_ns
             if self._streaks and self._refresh(now_ns):
                 self._end_streak(group, opened_ns, op)
             return
+
+        if group in (READ, OPEN):
+            self._read_failed_ns = now_ns
         # Writes that have never succeeded may be unsupported. Reads may not have been tried before.
-        if not group or (WRITE if group == WRITE else OPEN) not in self._succeeded_ns:
-            return
-        if not self._refresh(now_ns) or group in self.stalled:
-            return
+        has_worked = (WRITE if group == WRITE else OPEN) in self._succeeded_ns
+        if group and has_worked and self._refresh(now_ns) and group not in self.stalled:
+            self._extend_streak(group, now_ns, slot, opened_ns, op, done)
+
+    def _extend_streak(
+        self, group: str, now_ns: int, slot: int, opened_ns: int, op: Invocation, done: Completion
+    ) -> None:
+        """Add a failure to the consecutive failures of its group, at a time when it should have succeeded."""
         if group not in self._streaks:
             self._streaks[group] = _Streak(now_ns, FairClock(self._cluster, self._list_present()))
         streak = self._streaks[group]
         if streak.renewed_ns is not None and opened_ns < streak.renewed_ns:
-            return
+            return  # This client has been replaced, so its failure says nothing about the new ones.
+
         if isinstance(op.key, str | int):
             streak.keys[op.key] = None
         streak.attempts += 1
@@ -188,6 +200,7 @@ class StallMonitor:
         return self.keys.list_reads() if self._unsettled is not None else []
 
     def _end_streak(self, group: str, opened_ns: int, op: Invocation) -> None:
+        """End a streak after a success. Blame the client library if only the old clients failed."""
         self._streaks.pop(OPEN, None)
         streak = self._streaks.pop(group, None)
         if streak is None or streak.renewed_ns is None or streak.has_new_client_failed:
@@ -212,10 +225,13 @@ class StallMonitor:
             self._unsettled = None
             self._streaks.clear()
             self._running_until_ns = 0
+
+        may_lack_nodes = self._needs in ("majority", "undeclared")
+        awaits_operator = self._needs == "operator" and self._since_ns and not self._has_recovered
         is_due = (
             self._absent is not None
-            and (self._needs in ("majority", "undeclared") or not self._absent)
-            and (self._needs != "operator" or self._has_recovered or not self._since_ns)
+            and (may_lack_nodes or not self._absent)
+            and not awaits_operator
             and not (self.faults.untolerated or self._plan.topology.applications)
             and self._are_nodes_running(operation_ns)
         )
@@ -291,6 +307,7 @@ class StallMonitor:
                     self._examine(group, streak)
 
     def _examine(self, group: str, streak: _Streak) -> None:
+        """Take the next step with a streak that has lasted long enough: report it, or try new clients."""
         if self._is_dead or streak.fair_s < self.timeout_s or not streak.has_enough_attempts:
             return
         if self._is_excused:
@@ -299,8 +316,9 @@ class StallMonitor:
         elif self._has_tried_each_node(streak):
             self._conclude(group, self._streaks.pop(group))
         elif streak.renewed_ns is None and not self._simulated:
-            for each in self._streaks.values():
-                each.renewed_ns = self._cluster.now_ns()
+            # Replace all clients, to tell a stalled server from a stuck client library.
+            for ongoing in self._streaks.values():
+                ongoing.renewed_ns = self._cluster.now_ns()
             for name in self._plan.topology.clients:
                 cast(Host, self._cluster.client_host(name)).kill_immediately()
 
@@ -312,11 +330,15 @@ class StallMonitor:
 
     def finish(self) -> None:
         """Report the operations that are still failing when the run ends."""
-        for group, streak in list(self._streaks.items()) if self._refresh() else ():
+        if not self._refresh():
+            return
+        for group, streak in list(self._streaks.items()):
             self._examine(group, streak)
             elapsed_s = (self._cluster.now_ns() - streak.start_ns) / 1e9
             if self.stalled or self._is_excused or self._simulated or elapsed_s < self.timeout_s:
                 continue
+
+            # The failures lasted long enough, but they prove no stall. Report what evidence is missing.
             summary = self._describe(group, streak)
             clock = streak.clock
             if clock.is_blind:
@@ -328,6 +350,7 @@ class StallMonitor:
                 self._report(streak, summary, excuse="too few clients tried, or not at every node")
 
     def _conclude(self, group: str, streak: _Streak) -> None:
+        """Report a streak that new clients have confirmed as a stall, and name what stopped working."""
         is_exhausted = _EXHAUSTED.search(streak.error)
         doubt = "the system may lack a resource" if is_exhausted else self._find_doubt()
         is_total = self._succeeded_ns[OPEN] < streak.start_ns
@@ -335,7 +358,10 @@ class StallMonitor:
         # A workload that rarely reads may have sent only writes, and its data may still be readable.
         lacks_reads = is_total and group == WRITE and self._read_failed_ns < streak.start_ns
         self._is_dead = is_total and not lacks_reads and not doubt
-        cause = "minority-down" if self._absent else ALL_OPERATIONS if is_total else f"{group}s"
+
+        cause = ALL_OPERATIONS if is_total else f"{group}s"
+        if self._absent:
+            cause = "minority-down"
         summary = self._describe(group, streak)
         if self._has_spared_other_keys(group, streak):
             cause = SOME_KEYS

@@ -79,14 +79,16 @@ class StorageInspection:
         deadline_s = now() + settle_s + self._config[STORAGE_CHECK_TIMEOUT.name] / 1000
         previous: dict[str, ReplicaDigest] = {}
         changed_s = now()
+
         while True:
-            known = len(self.problems)
+            problem_count = len(self.problems)
             digests = {}
             for node in nodes:
                 if (digest := await self._call("digest", self._system.read_digest, node)) is not None:
                     digests[node] = digest
-            if len(self.problems) > known:
-                nodes = list(digests)
+            if len(self.problems) > problem_count:
+                nodes = list(digests)  # A node whose check has failed is not asked again.
+
             if len({repr(digest.value) for digest in digests.values()}) < 2:
                 return
             if digests != previous:
@@ -95,6 +97,7 @@ class StorageInspection:
             elif now() - changed_s >= settle_s and _differ_at_one_position(digests):
                 self._report(DIVERGENCE, "", f"the digests of the replicas differ ({_describe(digests)})")
                 return
+
             if now() > deadline_s:
                 self.problems.append(
                     "the replicas did not settle at one position, "

@@ -49,6 +49,7 @@ async def find_stuck_drivers(
         return False
 
     async def examine(request_log: RequestLog) -> Failure | None:
+        """Return a stall if the old driver keeps failing a request that works in a new driver."""
         assert request_log.failed is not None
         errors = [NO_RESPONSE]
         began_ns = cluster.now_ns()
@@ -58,16 +59,20 @@ async def find_stuck_drivers(
             # The node may reject this request from any client, for example because it is a follower.
             if retrying.done() or not await works_in_new_driver(request_log):
                 return None
+
             clock = FairClock(cluster, cluster.members)
             while clock.seconds < timeout_s and not retrying.done():
                 await clock.sample(iter_process_tree(request_log.process.pid))
                 if not clock.is_worth_waiting(timeout_s):
                     break
                 await asyncio.wait([retrying], timeout=SAMPLE_S)
+
+            # Ask a new driver again, because the cluster may have failed during the wait.
             if retrying.done() or not await works_in_new_driver(request_log) or retrying.done():
                 return None
         finally:
             retrying.cancel()
+
         return Failure(
             kind=STALL,
             node="",

@@ -26,6 +26,7 @@ def add_expiries(
     parties = {
         str(party): tuple(topology.clients[slot] for slot in own) for party, own in slots.items() if own
     }
+
     has_replicas = len(topology.founders) > 1 and int(config.get("replication.factor", 2)) > 1
     used = workload.get_required_capabilities(config)
     expiries = tuple(

@@ -36,8 +36,10 @@ def convert_config_data_to_type(given: Any, kind: type[T], at: str = "") -> T:
     try:
         return msgspec.convert(given, kind)
     except msgspec.ValidationError as error:
+        # msgspec offers the problem and its location only as text.
         message, _, place = str(error).partition(" - at `$")
         place = place.rstrip("`")
+
         if unknown := re.search(r"unknown field `(.+)`", message):
             problem = str(
                 make_unknown_name_error("key", unknown[1], _list_valid_config_keys_at_path(kind, place))
@@ -51,6 +53,7 @@ def convert_config_data_to_type(given: Any, kind: type[T], at: str = "") -> T:
             message = message.replace("got `float`", "got a number with a decimal point")
             problem = re.sub(r"`(\w+(?: \| \w+)*)`", _describe_types, message)
             problem = re.sub(r">= (\d+)$", r">= \1 (at least \1)", problem[0].lower() + problem[1:])
+
         place = f"{at}{place}".removeprefix(".")
         raise UserError(f"{place}: {problem}" if place else problem) from None
 

@@ -54,8 +54,7 @@ def enable_disk_images_if_needed(
 ) -> dict[str, Any]:
     """Return `config`, with disk images or the disk layer enabled if the schedule needs them.
 
-    Raises `UserError` if that
-    contradicts the schedule or the settings that the user has `given`.
+    Raises `UserError` if that contradicts the schedule or the settings that the user has `given`.
     """
     path = config.get(DISK_IMAGE_PATH.name)
     if path and not (system.images and path.startswith("/") and path.strip("/") and ":" not in path):
@@ -63,6 +62,7 @@ def enable_disk_images_if_needed(
             f"--set {DISK_IMAGE_PATH.name}={path}: expected the absolute path of a directory in the "
             "container of an adapter with `image` or `compose`, such as /var/lib/mysql"
         )
+
     is_requested = config.get(DISK_LAYER.name) or config.get(DISK_IGNORED_FSYNCS.name)
     if is_requested or needs_disk_layer(system, schedule.kinds, backend):
         return _enable_disk_layer(system, given, config)
@@ -124,10 +124,12 @@ def describe_strict_power_loss(
         or config.get(DISK_IMAGE_MOUNT.name, "strict") != "strict"
     ):
         return
+
     faults = (op.value for op in history if op.process == NEMESIS and op.f == "power")
     files = [file for fault in faults for file in fault.get("files", ()) if not _LOCK.search(file["file"])]
     if not files:
         return
+
     strict = list(dict.fromkeys(f"{file['node']}:{file['file']}" for file in files if file.get("strict")))
     cause = (
         f"only the strict power-loss model damages {join_names_as_english_list(strict)} in this way"

@@ -80,8 +80,8 @@ def check_workload(
     offered = list_offered(driver.declaration, config)
     required = workload.get_required_capabilities(config)
     if (absent := required - offered) and workload.alternative not in offered:
-        able = [name for name, other in registry.load_available("workloads") if other.requires <= offered]
-        able = [name for name in able if can_drive(name)]
+        workloads = registry.load_available("workloads")
+        able = [name for name, other in workloads if other.requires <= offered and can_drive(name)]
         raise UserError(
             f"workload '{spec.workload}' needs {', '.join(sorted(absent))}, "
             f"which driver `{driver.command}` does not declare; it can run: {', '.join(able) or 'nothing'}"
@@ -91,17 +91,22 @@ def check_workload(
             f"workload '{spec.workload}' commits under earlier generations of its group, "
             "which a driver cannot do: use --workload queue or eos"
         )
-    is_kafka = "acks" in config and "log" in system.capabilities
-    if is_kafka == KAFKA.isdisjoint(required) and not (is_kafka and required <= system.capabilities):
-        raise UserError(
-            f"workload '{spec.workload}' cannot run on system '{spec.system}': pass "
-            + (
-                "the --system that the driver connects to"
-                if is_kafka
-                else "--system broker or --system kafka"
-            )
-        )
+
+    _check_protocol(spec, system, required, config)
     if config[CLIENT_PROCESSES.name]:
         raise UserError(
             f"--set {CLIENT_PROCESSES.name}: each driver is a process already: remove this setting"
         )
+
+
+def _check_protocol(spec: Spec, system: System, required: frozenset[str], config: Mapping[str, Any]) -> None:
+    """Raise `UserError` if only one of the workload and the system uses Kafka's protocol. A Kafka system may
+    still run another workload whose capabilities it offers.
+    """
+    problem = f"workload '{spec.workload}' cannot run on system '{spec.system}'"
+    needs_kafka = not KAFKA.isdisjoint(required)
+    is_kafka = "acks" in config and "log" in system.capabilities
+    if needs_kafka and not is_kafka:
+        raise UserError(f"{problem}: pass --system broker or --system kafka")
+    if is_kafka and not needs_kafka and not required <= system.capabilities:
+        raise UserError(f"{problem}: pass the --system that the driver connects to")

@@ -66,18 +66,20 @@ def build_schedule_from_fault_groups(
     wanted = list(_load_episodes(parse_seed_and_index_pairs(names), draw))
     if not wanted:
         return ComposedSchedule(Schedule(tuple(fault for one in own for fault in one.faults)), own)
+
     rng = random.Random(f"{seed}:episodes:{names}")
-    first_ms = free_ms = min(one.begins_ms for one in (*own, *wanted))
-    over_ms = max(one.end_ms for one in (*own, *wanted))
+    first_ms = min(episode.begins_ms for episode in (*own, *wanted))
+    last_ms = max(episode.end_ms for episode in (*own, *wanted))
+    borrowed = [_move_episode(_stretch(episode, rng), first_ms) for episode in wanted]
+
+    # Each episode is delayed until the previous one has ended, and left out if it then ends too late.
     placed: list[Episode] = []
-    for one in (
-        *(_move_episode(_stretch(one, rng), first_ms) for one in wanted),
-        *own,
-    ):
-        again = _move_episode(one, max(free_ms, one.begins_ms))
-        if again.end_ms <= over_ms or not placed:
-            placed.append(again)
-            free_ms = again.end_ms
+    free_ms = first_ms
+    for episode in (*borrowed, *own):
+        delayed = _move_episode(episode, max(free_ms, episode.begins_ms))
+        if delayed.end_ms <= last_ms or not placed:
+            placed.append(delayed)
+            free_ms = delayed.end_ms
     return ComposedSchedule(Schedule(tuple(fault for one in placed for fault in one.faults)), tuple(placed))
 
 
@@ -88,10 +90,12 @@ def split_into_episodes(seed: int, faults: Sequence[Fault]) -> Iterator[Episode]
     groups: list[list[Fault]] = []
     over_ms = 0.0
     for fault in faults:
+        # A cut before a crash counts from the time of the crash.
         if not groups or fault.at_ms + fault.params.get(BEFORE_CRASH, 0) >= over_ms + QUIET_MS:
             groups.append([])
         groups[-1].append(fault)
         over_ms = max(over_ms, _get_fault_end_ms(fault))
+
     for place, group in enumerate(groups):
         begins_ms = group[0].at_ms
         last = group is groups[-1]

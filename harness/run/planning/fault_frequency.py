@@ -47,12 +47,14 @@ def schedule_at_frequency(
     frequency = config.get(SETTING.name, SETTING.default)
     if math.isnan(frequency):
         raise UserError(f"{SETTING.name}=nan: expected a number from {SETTING.minimum} to {SETTING.maximum}")
+
     # A shorter absence would end before the system has forgotten anything.
     if frequency > 1 and not needs_time_to_restore_replicas(nemesis) and ADVANCE_TIME not in nemesis.needs:
         longer = nemesis.schedule_for_seed(topology, int(time_limit_ms * frequency), rng, config, seed)
         if any(fault.scenario for fault in longer.faults):
             return longer
         return Schedule(tuple(_compress_fault(fault, frequency) for fault in longer.faults))
+
     schedule = nemesis.schedule_for_seed(topology, time_limit_ms, rng, config, seed)
     if any(fault.scenario for fault in schedule.faults):
         return schedule

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
 
 from ...api.config.nemesis_settings import FAILOVER, FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ...api.durations import get_failover_ms
-from ...api.schedule import BEFORE_CRASH, Condition, Schedule
+from ...api.schedule import BEFORE_CRASH, Condition, Fault, Schedule
 from ...api.selectors import may_select_clients
 from ...api.topology import Topology
 
@@ -29,33 +31,49 @@ def hold_until_failover(schedule: Schedule, topology: Topology, config: Mapping[
     separate would take away a majority. Each later group of faults therefore starts with `rejoined`.
     """
     limit_ms = config.get(FAILOVER_TIMEOUT.name)
-    mode = config.get(FAILOVER_TRIAL.name)
-    if (
-        not limit_ms
-        or mode == "promote"
-        or len(topology.data_nodes) < 2
-        or config.get("replication.factor") == 1
-    ):
+    can_fail_over = len(topology.data_nodes) > 1 and config.get("replication.factor") != 1
+    if not limit_ms or not can_fail_over or config.get(FAILOVER_TRIAL.name) == "promote":
         return schedule
-    timed = [f for f in schedule.faults if f.duration_ms and not may_select_clients(f.selector, topology)]
-    at_leader = [fault for fault in timed if fault.selector.startswith("leader")]
-    held = [fault for fault in timed if (fault.duration_ms or 0) > get_failover_ms(config)]
-    held += sorted(at_leader, key=lambda fault: fault.duration_ms or 0)[-1:]
-    has_trial = mode == "wait" and config.get(FAILOVER.name, True)
-    trial = next((f for f in at_leader if has_trial and BEFORE_CRASH not in f.params), None)
-    held += [trial] if trial else []
-    elsewhere = Condition("writes-elsewhere", timeout_ms=limit_ms, otherwise="continue")
-    failover = Condition("failover", timeout_ms=limit_ms, otherwise="continue")
-    rejoined = Condition("rejoined", timeout_ms=limit_ms, otherwise="continue")
+    held, trial = _choose_held_faults(schedule, topology, config)
+    first_held_ms = min((fault.at_ms for fault in held), default=math.inf)
+    wait_for = partial(Condition, timeout_ms=limit_ms, otherwise="continue")
+
     faults = []
     quiet_since_ms = 0
     for drawn in schedule.faults:
-        fault = replace(drawn, end_when=(*drawn.end_conditions, failover)) if drawn in held else drawn
+        fault = drawn
         if drawn is trial:
             params = SILENT_CUT if drawn.kind == "partition" else drawn.params
-            fault = replace(drawn, params=dict(params), end_when=(*drawn.end_conditions, elsewhere))
-        if fault.at_ms > quiet_since_ms and any(each.at_ms < fault.at_ms for each in held):
-            fault = replace(fault, start_when=(*fault.start_conditions, rejoined))
+            end_when = (*drawn.end_conditions, wait_for("writes-elsewhere"))
+            fault = replace(drawn, params=dict(params), end_when=end_when)
+        elif drawn in held:
+            fault = replace(drawn, end_when=(*drawn.end_conditions, wait_for("failover")))
+
+        starts_group = fault.at_ms > quiet_since_ms
+        if starts_group and fault.at_ms > first_held_ms:
+            fault = replace(fault, start_when=(*fault.start_conditions, wait_for("rejoined")))
         quiet_since_ms = max(quiet_since_ms, fault.at_ms + (fault.duration_ms or 0))
         faults.append(fault)
     return Schedule(tuple(faults))
+
+
+def _choose_held_faults(
+    schedule: Schedule, topology: Topology, config: Mapping[str, Any]
+) -> tuple[list[Fault], Fault | None]:
+    """Return the faults that must outlast a failover, and the failover trial among them, if there is one."""
+    timed = [fault for fault in schedule.faults if fault.duration_ms]
+    at_servers = [fault for fault in timed if not may_select_clients(fault.selector, topology)]
+    at_leader = [fault for fault in at_servers if fault.selector.startswith("leader")]
+
+    held = [fault for fault in at_servers if _get_duration_ms(fault) > get_failover_ms(config)]
+    held += sorted(at_leader, key=_get_duration_ms)[-1:]
+
+    has_trial = config.get(FAILOVER_TRIAL.name) == "wait" and config.get(FAILOVER.name, True)
+    candidates = [fault for fault in at_leader if BEFORE_CRASH not in fault.params]
+    if has_trial and candidates:
+        return [*held, candidates[0]], candidates[0]
+    return held, None
+
+
+def _get_duration_ms(fault: Fault) -> int:
+    return fault.duration_ms or 0

@@ -78,6 +78,7 @@ def validate_load_options(spec: Spec, workload: Workload, config: Mapping[str, A
         )
     if is_unthrottled(spec.rate) and not workload.can_run_unthrottled:
         raise UserError(f"--rate max: workload '{spec.workload}' needs a fixed rate: give a number")
+
     if not (count := config[CLIENT_PROCESSES.name]):
         return
     option = f"--set {CLIENT_PROCESSES.name}={count}"

@@ -45,17 +45,21 @@ def add_cuts_before_crashes(
     has_links = {"peers": has_peer_traffic and len(nodes) > 1, "clients": bool(topology.clients)}
     any_node = f"one-of({nodes[0].role}s)"
     turns = itertools.cycle(TURNS[seed % len(TURNS)])
+
     faults: list[Fault] = []
     quiet_since_ms = 0.0
     for fault in schedule.faults:
+        # A cut takes at most half of the time since the previous fault ended.
         lead_ms = min(get_failover_ms(config) * FAILOVER_FRACTION, (fault.at_ms - quiet_since_ms) / 2)
         end_ms = math.inf if fault.duration_ms is None else fault.at_ms + fault.duration_ms
         quiet_since_ms = max(quiet_since_ms, end_ms)
+
         is_single = fault.selector == any_node or _names_data_node(fault.selector, topology)
         shape = next(turns) if fault.kind in CRASHES and is_single and lead_ms >= SHORTEST_MS else None
         if shape is None or not has_links[shape]:
             faults.append(fault)
             continue
+
         # Clients leave a failed node and do not return, so a random node soon has no traffic.
         crash = msgspec.structs.replace(fault, selector="busiest") if fault.selector == any_node else fault
         faults += [_make_cut(crash, shape, int(lead_ms)), crash]

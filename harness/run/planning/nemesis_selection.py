@@ -76,32 +76,44 @@ class FaultPlanner(msgspec.Struct, frozen=True):
         if ANY not in asked:
             return "+".join(asked)
         given = [name for name in asked if name != ANY]
-        if not given and self._should_draw_dense_faults(seed):
-            return DENSE
-        is_due = {
-            SUCCESSION: (seed + 1) % SUCCESSION_INTERVAL == 0,
-            bursts.NAME: seed % BURSTS_INTERVAL == FIRST_BURSTS_SEED,
-        }
-        for name in is_due:
-            if not given and is_due[name] and self._is_nemesis_applicable(name, seed):
-                return name
-        rng = random.Random(f"{seed}:nemesis:{ANY}")
-        wanted = rng.choice(NEMESIS_COUNT_CHOICES)
-        excluded = {name for name, one in registry.load_available("nemeses") if not one.included_in_any}
-        others = [name for name in registry.list_names("nemeses") if name not in {*given, *excluded}]
-        rng.shuffle(others)
-        drawn: list[str] = []
-        for name in others:
-            if self._guarantees_hold_with([*given, *drawn], name) and self._is_nemesis_applicable(name, seed):
-                drawn.append(name)
-            if len(drawn) == wanted:
-                break
+        if not given and (name := self._find_sole_nemesis(seed)):
+            return name
+
+        drawn = self._draw_nemeses(given, seed)
         if not drawn:
             raise UserError(
                 f"--nemesis {self.spec.nemesis}: no further nemesis applies to this cluster; "
                 "see `chaos list nemeses`"
             )
         return "+".join((*given, *drawn))
+
+    def _find_sole_nemesis(self, seed: int) -> str | None:
+        """Return the nemesis that has this seed to itself, if there is one and the cluster supports it."""
+        is_due = {
+            # A real cluster needs the pauses of `bursts` to serve any clients.
+            DENSE: (seed + 1) % DENSE_INTERVAL == 0 and registry.is_simulated(self.spec.backend),
+            SUCCESSION: (seed + 1) % SUCCESSION_INTERVAL == 0,
+            bursts.NAME: seed % BURSTS_INTERVAL == FIRST_BURSTS_SEED,
+        }
+        return next(
+            (name for name in is_due if is_due[name] and self._is_nemesis_applicable(name, seed)), None
+        )
+
+    def _draw_nemeses(self, given: list[str], seed: int) -> list[str]:
+        """Draw up to three nemeses that the configuration must tolerate together with the `given` ones."""
+        rng = random.Random(f"{seed}:nemesis:{ANY}")
+        wanted = rng.choice(NEMESIS_COUNT_CHOICES)
+        excluded = {name for name, one in registry.load_available("nemeses") if not one.included_in_any}
+        others = [name for name in registry.list_names("nemeses") if name not in {*given, *excluded}]
+        rng.shuffle(others)
+
+        drawn: list[str] = []
+        for name in others:
+            if self._guarantees_hold_with([*given, *drawn], name) and self._is_nemesis_applicable(name, seed):
+                drawn.append(name)
+            if len(drawn) == wanted:
+                break
+        return drawn
 
     def generate_schedule(self, nemesis: str, seed: int) -> Schedule:
         """Generate the fault schedule that the named fault generators (`nemesis`) produce for a random
@@ -125,6 +137,27 @@ class FaultPlanner(msgspec.Struct, frozen=True):
                 "or replay the run of `chaos compose` that it is from"
             )
         validate_fault_schedule(schedule, self.topology, self.system.view(self.topology))
+        self._check_conditions(schedule)
+        self._check_nemeses(nemesis)
+
+        # The kinds that a nemesis needs count even if this seed has drawn none of them.
+        kinds = schedule.kinds.union(*(one.needs - one.optional for _, one in _load_nemeses(nemesis)))
+        _check_cluster_changes(self.spec, self.system, kinds)
+        _check_messages_and_steps(self.spec, self.system, self.topology, schedule)
+        _check_client_faults(self.spec.backend, self.backend, self.topology, schedule)
+
+        if "advance-time" in schedule.kinds:
+            reject_clocks_left_behind(self.spec, self.system, self.topology)
+        config = enable_faketime_if_needed(self.system, schedule.kinds, self.spec.settings, self.config)
+        reject_unsupported_clock_faults(self.spec.system, self.system, config, schedule, self.backend)
+
+        needed = schedule.required_capabilities.union(
+            *(get_fault_kind(kind).get_required_capabilities({}) for kind in kinds)
+        )
+        _check_backend_supports_faults(self.spec, self.backend, self.system, self.config, needed)
+
+    def _check_conditions(self, schedule: Schedule) -> None:
+        """Raise `UserError` if a fault waits for a condition that this run cannot observe."""
         for position, fault in enumerate(schedule.faults):
             for condition in fault.conditions:
                 if reason := explain_unobservable(condition, self.system, self.topology, self.spec.backend):
@@ -133,25 +166,17 @@ class FaultPlanner(msgspec.Struct, frozen=True):
                         f"'{condition.condition}' cannot be observed, because {reason}: "
                         "choose another condition"
                     )
-        for name, one in _load_nemeses(nemesis):
-            one.validate(self.topology, self.config)
-            if one.needs_leaders and not self.topology.subjects.get("leader"):
+
+    def _check_nemeses(self, names: str) -> None:
+        """Raise `UserError` if a nemesis rejects the cluster, or needs leaders that it does not have."""
+        for name, nemesis in _load_nemeses(names):
+            nemesis.validate(self.topology, self.config)
+            if nemesis.needs_leaders and not self.topology.subjects.get("leader"):
                 raise UserError(
                     f"--nemesis {name}: system '{self.spec.system}' reports no leaders in this "
                     f"configuration: {self._suggest_leaders()}use a nemesis that also targets other nodes, "
                     "such as kill"
                 )
-        kinds = schedule.kinds.union(*(one.needs - one.optional for _, one in _load_nemeses(nemesis)))
-        _check_system_supports_faults(self.spec, self.system, self.topology, schedule, kinds)
-        _check_client_faults(self.spec.backend, self.backend, self.topology, schedule)
-        if "advance-time" in schedule.kinds:
-            reject_clocks_left_behind(self.spec, self.system, self.topology)
-        config = enable_faketime_if_needed(self.system, schedule.kinds, self.spec.settings, self.config)
-        reject_unsupported_clock_faults(self.spec.system, self.system, config, schedule, self.backend)
-        needed = schedule.required_capabilities.union(
-            *(get_fault_kind(kind).get_required_capabilities({}) for kind in kinds)
-        )
-        _check_backend_supports_faults(self.spec, self.backend, self.system, self.config, needed)
 
     def _suggest_leaders(self) -> str:
         for name, settings in self.system.profiles.items():
@@ -159,24 +184,16 @@ class FaultPlanner(msgspec.Struct, frozen=True):
                 return f"pass --profile {name}, which has leaders, or "
         return ""
 
-    def _should_draw_dense_faults(self, seed: int) -> bool:
-        """Return True for every eighth seed of a simulation. A real cluster needs the pauses of `bursts`
-        to serve any clients.
-        """
-        is_due = (seed + 1) % DENSE_INTERVAL == 0
-        return (
-            is_due and registry.is_simulated(self.spec.backend) and self._is_nemesis_applicable(DENSE, seed)
-        )
-
     def _generate_nemesis_schedule(
         self, name: str, nemesis: Nemesis, seed: int, names: list[str]
     ) -> Schedule:
+        """Draw the faults of one of the nemeses in `names`, and adapt them to the system and the backend."""
         rng = random.Random(f"{seed}:nemesis:{name}")
         # Clients that run inside the harness cannot be paused, so a pause-only nemesis must choose among
         # nodes.
-        spared = nemesis.needs == {"pause"} and "pause" not in self.backend.client_faults
+        spares_clients = nemesis.needs == {"pause"} and "pause" not in self.backend.client_faults
         omitted = self._list_omitted_kinds(nemesis, names)
-        clients = () if spared else self.topology.clients
+        clients = () if spares_clients else self.topology.clients
         seen = msgspec.structs.replace(
             self.topology, clients=clients, omitted_kinds=omitted, is_durable=self._is_durable()
         )
@@ -334,38 +351,39 @@ def _get_severity_of_nemesis(name: str) -> Strain:
     return nemesis.strain
 
 
-def _check_system_supports_faults(
-    spec: Spec, system: System, topology: Topology, schedule: Schedule, kinds: frozenset[str]
-) -> None:
-    """Raise `UserError` if the faults need a feature that the system lacks: membership changes, message
-    kinds or protocol steps.
-    """
-    asked = {kind for kind in kinds if get_fault_kind(kind).changes_cluster}
+def _check_cluster_changes(spec: Spec, system: System, kinds: frozenset[str]) -> None:
+    """Raise `UserError` if the faults or the spare nodes need a change that the system cannot make."""
+    changes = {kind for kind in kinds if get_fault_kind(kind).changes_cluster}
     if spec.settings.get("spares"):
-        asked.add("join")
-    refused = [kind for kind in sorted(asked) if not get_fault_kind(kind).supports_system(system)]
-    if refused:
-        able = [
-            name
-            for name, other in registry.load_available("systems")
-            if all(get_fault_kind(kind).supports_system(other) for kind in asked)
-        ]
-        features = " or ".join(dict.fromkeys(get_fault_kind(kind).feature for kind in refused))
-        raise UserError(
-            f"system '{spec.system}' does not support {features} ({', '.join(refused)}); "
-            f"systems that can: {', '.join(able) or 'none'}"
-        )
-    known = topology.message_kinds
+        changes.add("join")
+    unsupported = [kind for kind in sorted(changes) if not get_fault_kind(kind).supports_system(system)]
+    if not unsupported:
+        return
+
+    able = [
+        name
+        for name, other in registry.load_available("systems")
+        if all(get_fault_kind(kind).supports_system(other) for kind in changes)
+    ]
+    features = " or ".join(dict.fromkeys(get_fault_kind(kind).feature for kind in unsupported))
+    raise UserError(
+        f"system '{spec.system}' does not support {features} ({', '.join(unsupported)}); "
+        f"systems that can: {', '.join(able) or 'none'}"
+    )
+
+
+def _check_messages_and_steps(spec: Spec, system: System, topology: Topology, schedule: Schedule) -> None:
+    """Raise `UserError` if a fault names a kind of message or a protocol step that the system lacks."""
     for fault in schedule.faults:
-        holding = get_fault_kind(fault.kind).get_param_values
-        for kind in holding(fault.params, "message kinds"):
-            if not known:
+        fault_kind = get_fault_kind(fault.kind)
+        for kind in fault_kind.get_param_values(fault.params, "message kinds"):
+            if not topology.message_kinds:
                 raise UserError(
                     f"system '{spec.system}' does not declare message kinds: remove 'kinds' from the fault"
                 )
-            if kind not in known:
-                raise make_unknown_name_error("kind of message", kind, known)
-        for step in holding(fault.params, "step"):
+            if kind not in topology.message_kinds:
+                raise make_unknown_name_error("kind of message", kind, topology.message_kinds)
+        for step in fault_kind.get_param_values(fault.params, "step"):
             if system.steps and step not in system.steps:
                 raise registry.unknown_name_error_for_system(system, "protocol step", step, lambda s: s.steps)
 
@@ -375,15 +393,16 @@ def _check_client_faults(name: str, backend: Backend, topology: Topology, schedu
 
     On most backends, clients run inside the harness and have no clock or disk of their own.
     """
-    done = backend.client_faults.union(
+    supported = backend.client_faults.union(
         name for name, kind in fault_kinds().items() if kind.can_target_clients
     )
     for position, fault in enumerate(schedule.faults):
-        if fault.kind not in done and may_select_clients(fault.selector, topology):
+        if fault.kind not in supported and may_select_clients(fault.selector, topology):
             raise UserError(
                 f"fault {position} ({fault.kind} at {fault.at_ms} ms): "
                 f"selector '{fault.selector}' names a client; "
-                f"on backend '{name}' clients support only {', '.join(sorted(done))}: target a node instead"
+                f"on backend '{name}' clients support only {', '.join(sorted(supported))}: "
+                "target a node instead"
             )
 
 
@@ -402,18 +421,17 @@ def list_injectable_fault_kinds(backend: Backend, system: System, config: Mappin
 def _check_backend_supports_faults(
     spec: Spec, backend: Backend, system: System, config: Mapping[str, Any], needed: frozenset[str]
 ) -> None:
-    done = backend.get_capabilities_for(system)
-    missing = needed - done
-    if missing:
-        able = [
-            n
-            for n, other in registry.load_available("backends")
-            if needed <= other.get_capabilities_for(system)
-        ]
-        whom = f" into system '{spec.system}'" if missing & backend.capabilities else ""
-        raise UserError(
-            f"backend '{spec.backend}' cannot inject {', '.join(sorted(missing))}{whom} "
-            "(it can inject "
-            f"{', '.join(list_injectable_fault_kinds(backend, system, config)) or 'nothing'}); "
-            f"backends that can: {', '.join(able) or 'none'}"
-        )
+    """Raise `UserError` if the backend lacks a `needed` capability, and name the backends that have all."""
+    missing = needed - backend.get_capabilities_for(system)
+    if not missing:
+        return
+
+    backends = registry.load_available("backends")
+    able = [name for name, other in backends if needed <= other.get_capabilities_for(system)]
+    injectable = list_injectable_fault_kinds(backend, system, config)
+    whom = f" into system '{spec.system}'" if missing & backend.capabilities else ""
+    raise UserError(
+        f"backend '{spec.backend}' cannot inject {', '.join(sorted(missing))}{whom} "
+        f"(it can inject {', '.join(injectable) or 'nothing'}); "
+        f"backends that can: {', '.join(able) or 'none'}"
+    )

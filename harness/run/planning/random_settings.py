@@ -55,6 +55,8 @@ def draw_random_settings(
             )
         # Each setting has its own random stream, so fixing one does not change the others.
         found[name] = random.Random(f"{seed}:setting:{name}").choice(setting.varies)
+
+    # A drawn value must not permit an anomaly, so an unsafe one is replaced by the default.
     if found:
         config = parse_settings_and_fill_defaults(by_name.values(), {**given, **found})
         for cost in (

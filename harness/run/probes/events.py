@@ -13,16 +13,22 @@ from ...api.probes import PROBE_PREFIX, is_probe
 
 def omit_probes(event: NodeEvent) -> NodeEvent | None:
     """Return an event without what it says about the probes, or None if it concerns only them."""
-    kept: dict[str, Any] = {}
+    filtered: dict[str, Any] = {}
     for name, value in event.fields.items():
         if is_probe(value):
             return None
         if isinstance(value, Mapping) and any(map(is_probe, value)):
-            kept[name] = {key: each for key, each in value.items() if not is_probe(key)}
+            filtered[name] = {key: item for key, item in value.items() if not is_probe(key)}
         elif isinstance(value, list | tuple) and any(map(is_probe, value)):
-            kept[name] = [item for item in value if not is_probe(item)]
+            filtered[name] = [item for item in value if not is_probe(item)]
+    if not filtered:
+        return event
+
     # A sentence cannot be filtered. It concerns only the probes if the event lists nothing else.
-    is_mentioned = any(isinstance(value, str) and PROBE_PREFIX in value for value in event.fields.values())
-    if kept and not any(kept.values()) and is_mentioned:
+    if not any(filtered.values()) and _mentions_probes(event):
         return None
-    return replace(event, fields={**event.fields, **kept}) if kept else event
+    return replace(event, fields={**event.fields, **filtered})
+
+
+def _mentions_probes(event: NodeEvent) -> bool:
+    return any(isinstance(value, str) and PROBE_PREFIX in value for value in event.fields.values())

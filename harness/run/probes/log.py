@@ -47,12 +47,14 @@ class LogProbe:
         self._error: Exception | None = None
 
     async def set_up(self) -> None:
+        """Create the topic, and try a write to each partition. Note what cannot be measured, and why."""
         probing = self._probing
         try:
             await self._test.cluster.client_host(WRITER).spawn(self._create_topic())
         except Exception as error:
             probing.unmeasured = dict.fromkeys(("writes", "reads"), describe_refusal("topic", error))
             return
+
         self._spawn(OBSERVER, self._observe())
         deadline = self._now_ns() + self._test.config["op.timeout.ms"] * 1_000_000
         self.write(0)
@@ -64,10 +66,12 @@ class LogProbe:
                 await asyncio.sleep(self._test.config[PROBE_INTERVAL.name] / 1000)
                 probing.writes.clear()
                 self.write(0)
+
         if any(wait.done is None for wait in probing.writes):
             probing.unmeasured = dict.fromkeys(("writes", "reads"), describe_refusal("writes", self._error))
         elif self._deliveries:
             probing.unmeasured = {"reads": describe_refusal("reads", self._error)}
+        # The trial is not part of the measurement.
         probing.writes.clear()
         probing.reads.clear()
 
@@ -150,12 +154,14 @@ class LogProbe:
             await asyncio.sleep(self._test.config[PROBE_INTERVAL.name] / 1000)
 
     async def _follow(self) -> None:
+        """Poll from the last positions, and note when each probe and each result first becomes visible."""
         async with contextlib.AsyncExitStack() as stack:
             consumer = await self._connect(OBSERVER).consumer()
             stack.push_async_callback(consumer.close)
             await consumer.assign(list(self._positions))
             for partition, offset in self._positions.items():
                 consumer.seek(partition, offset)
+
             while True:
                 for record in await consumer.poll(timeout_ms=POLL_MS):
                     self._positions[TopicPartition(record.topic, record.partition)] = record.offset + 1

@@ -46,10 +46,12 @@ def create_probes(plan: Plan, test: Test, ops: Sequence[Op]) -> Probes | None:
     used = plan.workload.list_probed_capabilities(test.config)
     offered = plan.system.offers(test.config)
     probing = Probing()
+
     if "log" in used and (plan.driver is None or "log" in offered):
         return Probes(LogProbe(test, plan.workload.result_topics, probing), probing, test)
     if "messages" in used and "log" in offered:
         return Probes(LogProbe(test, (), probing), probing, test)
+
     # In SQL, sets have a table of their own, so the probes do not conflict with the workload's transactions.
     apart = ["sets"] if any(name.endswith("transactions") for name in used) else []
     usable = [name for name in (*apart, *OPERATIONS) if name in (*apart, *used) and name in offered]
@@ -84,6 +86,7 @@ class Probes:
         finally:
             sending.cancel()
             probing.end = self._now_ns()
+
         if waited_before_s is not None and (waited_s := _read_cpu_wait_s()) is not None:
             seconds = max(1.0, (probing.end - probing.start) / SECOND)
             probing.cpu_wait_share = round(min(1.0, (waited_s - waited_before_s) / seconds), 2)

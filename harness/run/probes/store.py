@@ -111,14 +111,8 @@ class StoreProbe:
         self._is_closed = False
 
     async def set_up(self) -> None:
-        test = self._test
-        chosen = list_probe_keys(test.config[PROBE_KEYS.name])
-        known = test.system.list_probe_keys(test.cluster, test.config)
-        self._keys = chosen or known
-        is_complete = test.system.knows_shards and (len(known) == 1 or not chosen)
-        # Each queue may have a leader of its own.
-        is_complete &= "messages" not in self._capabilities
-        self._probing.has_all_shards = is_complete or len(test.topology.nodes) == 1
+        """Choose the keys and a capability whose writes work. Note why writes or reads cannot be measured."""
+        self._choose_keys()
         for capability in self._capabilities:
             await self._close_clients()
             self._capability = capability
@@ -133,15 +127,27 @@ class StoreProbe:
             if can_write:
                 break
         else:
-            self._probing.unmeasured = dict.fromkeys(
-                ("writes", "reads"), describe_refusal("writes", self._error)
-            )
+            refusal = describe_refusal("writes", self._error)
+            self._probing.unmeasured = dict.fromkeys(("writes", "reads"), refusal)
             return
+
         if OPERATIONS[self._capability].reads is None:
             self._probing.unmeasured = {"reads": NO_READS}
         elif not await self._try("reads"):
             self._probing.unmeasured = {"reads": describe_refusal("reads", self._error)}
-        self._times_out = not test.config.get(PROBE_GUARDS.name)
+        self._times_out = not self._test.config.get(PROBE_GUARDS.name)
+
+    def _choose_keys(self) -> None:
+        """Use the keys that the settings or else the system name, and note whether they cover all shards."""
+        test = self._test
+        chosen = list_probe_keys(test.config[PROBE_KEYS.name])
+        known = test.system.list_probe_keys(test.cluster, test.config)
+        self._keys = chosen or known
+
+        is_complete = test.system.knows_shards and (len(known) == 1 or not chosen)
+        # Each queue may have a leader of its own.
+        is_complete &= "messages" not in self._capabilities
+        self._probing.has_all_shards = is_complete or len(test.topology.nodes) == 1
 
     def write(self, number: int) -> None:
         self._send("writes", number, self._probing.writes, self._probing.repeated_writes)
@@ -161,6 +167,7 @@ class StoreProbe:
         is_needed = test.config.get(PROBE_GUARDS.name) and not test.system.knows_shards
         if not is_needed or OPERATIONS[self._capability].reads is None:
             return {}
+
         found: dict[tuple[str, str], object] = {}
         error = self._error
         for host, key in zip(itertools.cycle(self.hosts), OTHER_KEYS):
@@ -169,7 +176,7 @@ class StoreProbe:
                 found[host, key] = data
             elif isinstance(self._error, TimeoutError):
                 break
-        self._error = error
+        self._error = error  # An error of these reads does not explain why a probe was refused.
         return found
 
     async def _try(self, kind: str) -> bool:
@@ -194,7 +201,7 @@ class StoreProbe:
     def _repeat(self, kind: str, tried: str, first: Wait, repeated: list[Wait]) -> None:
         if first.done is None and not self._is_closed:
             start = self._test.cluster.now_ns()
-            for host in (each for each in self.hosts if each != tried):
+            for host in (other for other in self.hosts if other != tried):
                 repeated.append(wait := Wait(first.unit, start))
                 self._request(kind, host, wait)
 
@@ -205,11 +212,13 @@ class StoreProbe:
         return spawn_quietly(self._test.cluster.client_host(host), self._perform(kind, host, wait))
 
     async def _perform(self, kind: str, host: str, wait: Wait) -> object:
+        """Send one request unless too many are open, and end its wait if it succeeds. Return its result."""
         test, idle, place = self._test, self._idle[host], (kind, host, wait.unit)
         if place not in self._open:
             self._open[place] = OpenRequests(test, partial(self._is_served, kind))
         if not self._open[place].make_room():
             return None
+
         client = idle.pop() if idle else test.system.client(self._capability, test.cluster, host, test.config)
         operation: Operation = getattr(OPERATIONS[self._capability], kind)
         try:

@@ -112,6 +112,7 @@ def verify_determinism(spec: Spec) -> DeterminismResult:
     """
     if not registry.get_backend(spec.backend).simulated:
         raise UserError(f"--verify-determinism: backend '{spec.backend}' is not deterministic: use --on sim")
+
     with tempfile.TemporaryDirectory(prefix="chaos-verify-") as root:
         folders = [_run_in_subprocess(spec, Path(root) / name) for name in ("first", "second")]
         digests = [_read_history_and_trace_digests(folder) for folder in folders]
@@ -119,9 +120,9 @@ def verify_determinism(spec: Spec) -> DeterminismResult:
         if digests[0] == digests[1]:
             sentence = f"deterministic: history {history}, trace {trace}"
             return DeterminismResult(spec.seed, True, history, trace, sentence)
-        difference = first_differing_line(
-            *(folder / store.HISTORY for folder in folders)
-        ) or _find_trace_difference(spec, Path(root))
+
+        histories = [folder / store.HISTORY for folder in folders]
+        difference = first_differing_line(*histories) or _find_trace_difference(spec, Path(root))
         where = difference.description if difference else f"the traces differ ({trace} and {digests[1][1]})"
         return DeterminismResult(spec.seed, False, history, trace, f"NOT deterministic: {where}")
 

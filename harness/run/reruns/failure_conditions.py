@@ -58,24 +58,26 @@ def find_faults_required_for_failure(plan: Plan, asked: Spec, outcome: Outcome) 
         return rerun_reproduces_anomaly(pin_schedule(plan.spec, schedule))
 
     faults = plan.schedule.faults
-    needed = without_any = None
+    without_each = without_any = None
     if faults:
         without_any = schedule_reproduces_anomaly(Schedule())
         if not without_any and 1 < len(faults) <= MAX_FAULTS_TO_ABLATE:
-            needed = {
+            without_each = {
                 place: schedule_reproduces_anomaly(Schedule((*faults[:place], *faults[place + 1 :])))
                 for place in range(len(faults))
             }
-    others = [
+
+    other_seeds = [
         rerun_reproduces_anomaly(msgspec.structs.replace(asked, seed=asked.seed + more))
         for more in range(1, OTHER_SEEDS + 1)
     ]
+
     result.needs = AblationResult(
         anomaly=name,
         without_any=without_any,
-        without=needed or {},
-        seeds=1 + len(others),
-        showing=1 + sum(others),
+        without=without_each or {},
+        seeds=1 + len(other_seeds),
+        showing=1 + sum(other_seeds),
     )
     if outcome.folder is not None:
         store.write_result(outcome.folder, result)

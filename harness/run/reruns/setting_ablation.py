@@ -59,12 +59,9 @@ def verify_stored_suspects(outcome: Outcome) -> Outcome:
     """
     if not _can_verify(outcome) or describe_stored_code(outcome.spec, to_run=True):
         return outcome
-    made_by = outcome.result.chaos_version, outcome.result.python
-    if [parse_series(version) for version in made_by] != [
-        parse_series(version) for version in (get_chaos_version(), platform.python_version())
-    ]:
-        return outcome
-    return verify_suspects(outcome)
+    recorded = parse_series(outcome.result.chaos_version), parse_series(outcome.result.python)
+    current = parse_series(get_chaos_version()), parse_series(platform.python_version())
+    return verify_suspects(outcome) if recorded == current else outcome
 
 
 def verify_suspects(outcome: Outcome) -> Outcome:
@@ -143,6 +140,7 @@ class _ControlRuns:
             result = self._run_with_safe_settings(safe)
             if result is None and _make_key(safe) in self._found:
                 return None  # The test rules the safe value out, so no machine or budget could confirm it.
+
             found: AnomaliesByName = {a.name: a for a in reversed(result.anomalies)} if result else {}
             if result is None or (suspect.name not in found and not _is_complete(result)):
                 self.unconfirmed.append(suspect.name)
@@ -150,7 +148,7 @@ class _ControlRuns:
             if suspect.name not in found:
                 rerun = AblationResult(safe, silent=True)
                 return msgspec.structs.replace(suspect, weighed=rerun, safe_impact=result.impact)
-            suspect = found[suspect.name]
+            suspect = found[suspect.name]  # The rerun may blame it on a further setting.
         return msgspec.structs.replace(suspect, weighed=AblationResult(safe, silent=False))
 
     def _run_with_safe_settings(self, safe: Mapping[str, Any]) -> RunResult | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -39,34 +39,54 @@ def format_repro_command(spec: Spec, *, schedule_file: str = "schedule.json") ->
     front_end = find_front_end(spec.workload)
     if front_end is not None and front_end.reproduces_by_replay:
         return shlex.join(["chaos", "replay", str(Path(schedule_file).parent)])
+
     if front_end is not None and (command := front_end.to_command(spec)) is not None:
-        words = ["chaos", front_end.command, *command.arguments]
-        always = frozenset({"seed"})
+        name, shown = front_end.command, {"seed"}
     else:
-        command = Command(arguments=(), implied=Spec())
-        words = ["chaos", "test"]
-        always = ALWAYS_SHOWN_FIELDS | ({"time_limit_ms"} if _has_own_time_limit(spec) else set())
-        if registry.is_adapter_file_path(spec.system):  # Its default size is not that of `Spec`.
-            always |= {"nodes"}
-            if gets_default_overtime(spec) and OVERTIME.name not in spec.settings:
-                always |= {"time_limit_ms"}  # Without it, the waits for failovers would extend the run.
-        if "time_limit_ms" not in always and gets_default_overtime(spec):
-            command = Command(arguments=(), implied=Spec(settings={OVERTIME.name: DEFAULT_MS}))
-    default = command.implied
+        name, shown = "test", _list_shown_fields(spec)
+        # `chaos test` adds overtime only to its default time limit.
+        adds_overtime = "time_limit_ms" not in shown and gets_default_overtime(spec)
+        implied = Spec(settings={OVERTIME.name: DEFAULT_MS}) if adds_overtime else Spec()
+        command = Command(arguments=(), implied=implied)
+
+    options = _format_options(spec, command.implied, shown, schedule_file)
+    return shlex.join(["chaos", name, *command.arguments, *options, *command.trailing])
+
+
+def _list_shown_fields(spec: Spec) -> set[str]:
+    """Return the fields that `chaos test` must be given even if they have the defaults of `Spec`."""
+    shown = set(ALWAYS_SHOWN_FIELDS)
+    if _has_own_time_limit(spec):
+        shown.add("time_limit_ms")
+    if registry.is_adapter_file_path(spec.system):
+        shown.add("nodes")  # Its default size is not that of `Spec`.
+        if gets_default_overtime(spec) and OVERTIME.name not in spec.settings:
+            shown.add("time_limit_ms")  # Without it, the waits for failovers would extend the run.
+    return shown
+
+
+def _format_options(spec: Spec, implied: Spec, shown: Container[str], schedule_file: str) -> list[str]:
+    """Return the options for the fields of `spec` that are `shown`, or differ from the `implied` ones."""
+    # A given schedule is named by its file, and replaces the options that would draw one.
+    omitted = ("schedule",) if spec.schedule is None else ("schedule", "nemesis", "episodes")
+    settings = {key: value for key, value in spec.settings.items() if implied.settings.get(key) != value}
+
+    words = []
     for field in sorted(list_user_settable_spec_fields(Spec), key=lambda field: field.name == "seed"):
-        value = getattr(spec, field.name)
-        if field.name == "settings":
-            value = {key: one for key, one in value.items() if default.settings.get(key) != one}
-        if field.name == "seed":
-            words += [word for key, limit in (spec.limits or {}).items() for word in (f"--{key}", limit)]
         if field.name == "nemesis" and spec.schedule is not None:
             words += ["--schedule", schedule_file]
-        elif field.name == "episodes" and spec.schedule is not None:
-            continue
-        elif field.name != "schedule" and (field.name in always or value != getattr(default, field.name)):
+        elif field.name == "seed":
+            words += _format_limits(spec)
+
+        value = settings if field.name == "settings" else getattr(spec, field.name)
+        if field.name not in omitted and (field.name in shown or value != getattr(implied, field.name)):
             for text in _format_option_values(field, value):
                 words += [f"--{field.command_line_option_name}", text]
-    return shlex.join([*words, *command.trailing])
+    return words
+
+
+def _format_limits(spec: Spec) -> list[str]:
+    return [word for option, limit in (spec.limits or {}).items() for word in (f"--{option}", limit)]
 
 
 def update_repro_command(command: str, spec: Spec) -> str:
@@ -76,22 +96,22 @@ def update_repro_command(command: str, spec: Spec) -> str:
     """
     former = get_former_defaults(spec.chaos_version)
     start, is_complete, seed = command.rpartition(" --seed ")
-    # An adapter file is the user's code, which reading a run must not execute.
-    if not (former and is_complete and start.startswith("chaos test ")) or registry.is_adapter_file_path(
-        spec.system
-    ):
+    if not (former and is_complete and start.startswith("chaos test ")):
         return command
+    if registry.is_adapter_file_path(spec.system):
+        return command  # The file is the user's code, which reading a run must not execute.
+
     try:
         if not registry.is_simulated(spec.backend):
             return command
         today = resolve_plan(msgspec.structs.replace(spec, chaos_version="", config={})).spec.config
     except UserError:
         return command  # A stored run may name a system or a setting that no longer exists.
+
     then = former | spec.config
-    changed = (
-        f"{key}={format_setting_value(then[key])}" for key in today if then.get(key, today[key]) != today[key]
-    )
-    return " ".join([start, *(f"--set {shlex.quote(setting)}" for setting in changed), f"--seed {seed}"])
+    changed = [key for key in today if key in then and then[key] != today[key]]
+    options = ["--set " + shlex.quote(f"{key}={format_setting_value(then[key])}") for key in changed]
+    return " ".join([start, *options, f"--seed {seed}"])
 
 
 def _has_own_time_limit(spec: Spec) -> bool:
@@ -118,7 +138,7 @@ def format_faultless_command(spec: Spec, anomalies: Iterable[Anomaly]) -> str:
     """Return the command that repeats a test without its faults, or an empty string if the cause of each
     anomaly is known or includes a fault.
     """
-    is_open = any(_merits_rerun(each) and not each.flaw for each in anomalies)
+    is_open = any(_merits_rerun(anomaly) and not anomaly.flaw for anomaly in anomalies)
     if not is_open or spec.bugs or find_front_end(spec.workload) is not None:
         return ""
     calm = msgspec.structs.replace(spec, nemesis="none", schedule=None, episodes=Spec().episodes)

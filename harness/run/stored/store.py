@@ -76,6 +76,7 @@ def create_run_directory(root: Path, spec: Spec, schedule: Schedule) -> Path:
     if is_adapter_file_path(spec.system):
         # The data directories are below this one, and a server may put their paths into a URL or a list.
         name = re.sub(r"[^A-Za-z0-9._-]", "_", name)
+
     try:
         root.mkdir(parents=True, exist_ok=True)
         folder = create_unique_directory(root / name)
@@ -334,20 +335,18 @@ def read_run_history(path: Path) -> History:
 
 
 def _read_versioned_json(path: Path, type: type[T], version: int) -> T:
+    """Read a JSON file as `type`. Raises `UserError` if it is invalid or has another format version."""
     given = read_json(path)
     if not isinstance(given, dict):
         raise UserError(f"{path}: not a {type.__name__.lower()} file: expected a JSON object")
+
     found = given.get("version", version)
     if found != version:
-        raise UserError(
-            f"{path} has format version {found}, this chaos reads version {version}: "
-            + (
-                "upgrade chaos to read it"
-                if _is_newer_format_version(found, version)
-                else "the file was written by an older version of chaos: "
-                "use that version, or run the test again"
-            )
-        )
+        advice = "the file was written by an older version of chaos: use that version, or run the test again"
+        if _is_newer_format_version(found, version):
+            advice = "upgrade chaos to read it"
+        raise UserError(f"{path} has format version {found}, this chaos reads version {version}: {advice}")
+
     try:
         return convert_config_data_to_type(given, type)
     except UserError as error:

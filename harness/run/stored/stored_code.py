@@ -4,6 +4,7 @@ been downloaded from an untrusted source.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from ...api import registry
@@ -22,7 +23,7 @@ class _UnloadedAdapter:
 
     capabilities: frozenset[str] = frozenset()
 
-    def describe_guarantee(self, config: Any) -> str:
+    def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return ""
 
 
