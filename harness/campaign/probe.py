@@ -61,8 +61,11 @@ def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> 
 
     With `if_needed`, the test stays as it is unless its workload lacks a feature.
     """
+    from ..adapters.single_file.protocol_system import ProtocolSystem  # Other runs need none of its imports.
+
     plan = resolve_plan(replace(spec, nemesis="none", schedule=None))
     system = plan.system
+    assert isinstance(system, ProtocolSystem)
 
     async def try_features(cluster: Cluster) -> bool:
         try:

@@ -209,10 +209,12 @@ def _run_system_adapter_self_test(
 def _describe_adapter(plan: Plan) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each command of an adapter, and for what chaos has inferred from it."""
     from ..adapters.single_file.adapter import mask_adapter
+    from ..adapters.single_file.system import SingleFileSystem
     from ..campaign.ineffective_options import describe_unused_settings
     from ..drivers.command import resolve_command
 
     system = plan.system
+    assert isinstance(system, SingleFileSystem)
     mask_adapter(system.adapter.path)  # This registers its secrets.
     for host, commands in () if system.embedded else system.commands.items():
         for key, each in commands.items():

@@ -318,6 +318,7 @@ def _run_without_flaws(
     plan: Plan, interrupt: Interrupt, flaws: tuple[str, ...], *, strict: bool
 ) -> ControlRun | None:
     """Simulate the same seed and faults without some known flaws. Return None if that did not finish."""
+    assert plan.system.releases is not None
     settings = plan.system.releases.switch_off(plan.spec.settings, flaws)
     result = repeat_with_settings(plan, settings, interrupt=interrupt, strict=strict, is_control=True)
     if result is None or result.interrupted:

@@ -7,7 +7,7 @@ Resolution is a pure function of the spec, so a replay or a worker process arriv
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
@@ -59,9 +59,9 @@ class Plan(msgspec.Struct, frozen=True):
     """A run that is ready to start. `spec` has every default filled in."""
 
     spec: Spec
-    system: Any
-    workload: Any
-    backend: Any
+    system: System
+    workload: Workload
+    backend: Backend
     topology: Topology
     schedule: Schedule
     episodes: tuple[Episode, ...] = ()
@@ -96,7 +96,7 @@ def list_declared_settings(system: System, workload: Workload) -> tuple[Setting,
     and all backends.
     """
     declared = [*system.settings, *workload.settings, *harness_settings.SETTINGS]
-    if "log" in workload.requires and all(each.name != "log.retention.ms" for each in declared):
+    if "log" in workload.requires and all(setting.name != "log.retention.ms" for setting in declared):
         declared.append(TOPIC_RETENTION)
     for _, backend in registry.load_available("backends"):
         declared += backend.settings
@@ -121,6 +121,7 @@ def resolve_plan(spec: Spec) -> Plan:
     spec = pin_former_defaults(spec)
     _validate_numeric_option_ranges(spec)
     validate_signatures(spec.accept)
+
     system: System = registry.load("systems", spec.system)
     workload: Workload = registry.load("workloads", spec.workload)
     spec = msgspec.structs.replace(spec, nemesis="+".join(parse_nemesis_names(spec.nemesis)))
@@ -128,16 +129,19 @@ def resolve_plan(spec: Spec) -> Plan:
     _check_backend_supports_system(spec, system, backend)
     driver = _resolve_driver(spec, system, workload)
     _validate_checkers_and_bugs(spec, system, workload)
+
     spec, options = _resolve_options(spec, system, workload, driver)
     _check_capabilities(spec, system, workload, driver, options.config)
     topology = _build_topology(spec, system, workload, driver, options)
     _validate_config(spec, system, workload, topology, options.config)
+
     planner = FaultPlanner(spec, system, workload, backend, topology, options.config)
     nemesis, schedule, episodes = _schedule_faults(spec, planner, options.config)
     config = enable_faketime_if_needed(system, schedule.kinds, options.given, options.config)
     config = enable_disk_images_if_needed(system, schedule, options.given, config, spec.backend)
     if omits_probes(spec):
         config[PROBE_INTERVAL.name] = 0
+
     resolved = msgspec.structs.replace(
         spec,
         system=one_file.make_system_path_absolute(spec.system),
@@ -192,36 +196,53 @@ def _resolve_options(
 ) -> tuple[Spec, _Options]:
     """Return `spec` with its rate and normalized settings, and the options with every default filled in."""
     declared = list_declared_settings(system, workload)
-    settings = translate_settings(spec.settings, {s.name for s in declared})
-    # Dependent defaults read the settings before they are parsed.
-    settings |= {s.name: s.normalize(settings[s.name]) for s in declared if s.name in settings}
-    spec = msgspec.structs.replace(spec, settings=dict(settings))
+    given = _normalize_settings(spec.settings, declared)
+    spec = msgspec.structs.replace(spec, settings=dict(given))
     if driver is None and system.accepts_driver:
-        declared = _without_driver_settings(declared, settings)
-    if any(s.name == "client" for s in declared):
-        settings.setdefault("client", spec.client)
-    chosen = merge_profile_with_user_settings(spec.profile, settings, spec.system, system, workload)
-    _reject_unrelated_settings(chosen, declared)
-    defaults = system.get_load(spec.workload) or _get_real_defaults(spec, workload)
-    default_rate = (defaults.rate or workload.default_rate) * get_pace(spec).rate
-    spec = msgspec.structs.replace(spec, rate=spec.rate or default_rate)
+        declared = _without_driver_settings(declared, given)
     names = {setting.name for setting in declared}
-    chosen = {
-        **defaults.settings,
+    if "client" in names:
+        given.setdefault("client", spec.client)
+    chosen = merge_profile_with_user_settings(spec.profile, given, spec.system, system, workload)
+    _reject_unrelated_settings(chosen, declared)
+
+    load = system.get_load(spec.workload) or _get_real_defaults(spec, workload)
+    default_rate = (load.rate or workload.default_rate) * get_pace(spec).rate
+    spec = msgspec.structs.replace(spec, rate=spec.rate or default_rate)
+    concurrency = spec.concurrency or load.concurrency or workload.default_concurrency
+
+    settings = {**load.settings, **_collect_defaults(spec, system, workload, chosen, names), **chosen}
+    drawn = draw_random_settings(settings, declared, system, workload, spec.seed)
+    config = dict(resolve_settings(declared, {**settings, **drawn}))
+    # The plan keeps the references, so that they are what gets stored.
+    expanded = expand_environment_references(config, to_run=False)
+    return spec, _Options(given, drawn, config, expanded, concurrency)
+
+
+def _normalize_settings(given: Mapping[str, Any], declared: tuple[Setting, ...]) -> dict[str, Any]:
+    """Return the settings with chaos's names and spellings, because defaults depend on unparsed values."""
+    settings = translate_settings(given, {setting.name for setting in declared})
+    return settings | {s.name: s.normalize(settings[s.name]) for s in declared if s.name in settings}
+
+
+def _collect_defaults(
+    spec: Spec, system: System, workload: Workload, chosen: Mapping[str, Any], declared: Container[str]
+) -> dict[str, Any]:
+    """Return the defaults that follow from the `chosen` settings, the nemesis and the size of the cluster.
+    Each source overrides those above it.
+    """
+
+    def keep_declared(defaults: Mapping[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in defaults.items() if name in declared}
+
+    return {
         **_get_steady_defaults(spec, system, workload, chosen),
-        **{k: v for k, v in system.get_workload_defaults(chosen).items() if k in names},
+        **keep_declared(system.get_workload_defaults(chosen)),
         **choose_absence_defaults(spec, system, workload),
         **choose_late_request_defaults(spec, system, workload),
         **system.get_size_defaults(spec.nodes),
-        **{k: v for k, v in system.get_dependent_defaults(chosen).items() if k in names},
-        **chosen,
+        **keep_declared(system.get_dependent_defaults(chosen)),
     }
-    draws = draw_random_settings(chosen, declared, system, workload, spec.seed)
-    config = dict(resolve_settings(declared, {**chosen, **draws}))
-    # The plan keeps the references, so that they are what gets stored.
-    expanded = expand_environment_references(config, to_run=False)
-    concurrency = spec.concurrency or defaults.concurrency or workload.default_concurrency
-    return spec, _Options(settings, draws, config, expanded, concurrency)
 
 
 def _check_capabilities(
@@ -254,6 +275,7 @@ def _build_topology(
         has_external_servers=bool(system.get_external_servers(expanded)),
         services=system.describe_services(),
     )
+
     if driver is not None and topology.proxies:
         raise UserError(
             "a driver connects to the nodes themselves: remove the adapter's `proxy`, or the driver"
@@ -261,6 +283,7 @@ def _build_topology(
     system.validate(topology, expanded)
     system.check_backend(spec.backend, expanded)
     workload.validate(topology, expanded)
+
     topology = add_expiries(topology, system, workload, config)
     return add_logs(topology, system, config, workload.get_required_capabilities(config))
 
@@ -285,6 +308,7 @@ def _schedule_faults(
     if spec.schedule is not None:
         planner.validate_schedule(spec.schedule)
         return spec.nemesis, spec.schedule, ()
+
     nemeses = functools.cache(planner.choose_nemeses)
     nemesis = nemeses(spec.seed)
     schedule, episodes = build_schedule_from_fault_groups(

@@ -19,6 +19,7 @@ from typing import Any, TypeVar, cast
 import msgspec
 
 from ...adapters.external_system import ExternalSystem
+from ...adapters.single_file.toml_system import TomlSystem
 from ...api.capabilities import DefiniteFailure, Indeterminate, StoreFeatures
 from ...api.cluster import Cluster
 from ...api.config.credentials import require_login
@@ -223,9 +224,7 @@ class Reopener(ABC):
         )
 
     def _create_client(self) -> Client:
-        return cast(
-            Client, self._plan.workload.client(self._create_test(), 0, 0, self._plan.topology.clients[0])
-        )
+        return self._plan.workload.client(self._create_test(), 0, 0, self._plan.topology.clients[0])
 
     def _spawn(self, work: Awaitable[T]) -> Awaitable[T]:
         return work
@@ -256,6 +255,7 @@ class _DriverReopener(Reopener):
 
     def __init__(self, plan: Plan, scratch: Path) -> None:
         super().__init__(plan)
+        assert isinstance(plan.system, TomlSystem)
         self._command = plan.system.driver or plan.system.adapter.get("driver")
         self._capabilities = plan.system.declaration.capabilities
         self._settings = {each.name: self._config[each.name] for each in plan.system.adapter.settings}
@@ -274,7 +274,7 @@ class _DriverReopener(Reopener):
         return getattr(self._plan.system, name)
 
     def get_store_features(self, config: Mapping[str, Any]) -> StoreFeatures:
-        return cast(StoreFeatures, self._features)
+        return self._features
 
     def client(self, capability: str, cluster: Cluster, host: str, config: Mapping[str, Any]) -> Any:
         return stores.CLIENTS[capability](self)
@@ -442,17 +442,14 @@ def run_with_reopener(plan: Plan, work: Callable[[Reopener], Awaitable[T]]) -> T
         plan = msgspec.structs.replace(plan, spec=msgspec.structs.replace(spec, config=config))
         if plan.system.embedded:
             return asyncio.run(_use_driver(plan, scratch, work))
-        return cast(
-            T,
-            plan.backend.run(
-                lambda cluster: _use_server(plan, cluster, work),
-                system=plan.system,
-                topology=plan.topology,
-                config=config,
-                bugs=frozenset(),
-                seed=spec.seed,
-                folder=scratch,
-            ),
+        return plan.backend.run(
+            lambda cluster: _use_server(plan, cluster, work),
+            system=plan.system,
+            topology=plan.topology,
+            config=config,
+            bugs=frozenset(),
+            seed=spec.seed,
+            folder=scratch,
         )
 
 
@@ -466,12 +463,13 @@ async def _use_driver(plan: Plan, scratch: Path, work: Callable[[Reopener], Awai
         await reopener._kill()
 
 
-async def _use_server(plan: Plan, cluster: RealCluster[Any], work: Callable[[Reopener], Awaitable[T]]) -> T:
-    system = plan.system
+async def _use_server(plan: Plan, cluster: Cluster, work: Callable[[Reopener], Awaitable[T]]) -> T:
+    assert isinstance(cluster, RealCluster)
+    system: System | DrivenSystem = plan.system
     with contextlib.ExitStack() as stack:
         if plan.driver is not None:
             pool = stack.enter_context(contextlib.closing(Pool(plan.driver.command, plan.spec.config)))
-            system = DrivenSystem(system, plan.driver.declaration, pool)
+            system = DrivenSystem(plan.system, plan.driver.declaration, pool)
         try:
             await cluster.start()
             return await work(_ServerReopener(plan, cluster, system))

@@ -43,6 +43,7 @@ _OF_ONE_RUN = (ticks.SETTING.name, needed_steps.SETTING.name, OPS_LIMIT)
 def build_simulation(plan: Plan, real: System) -> Spec:
     """Return the finding's test without faults, and without the system settings that `real` lacks."""
     spec, releases = plan.spec, plan.system.releases
+    assert releases is not None
     given = merge_profile_with_user_settings(
         spec.profile, spec.settings, spec.system, plan.system, plan.workload
     )
@@ -64,6 +65,7 @@ def build_real_test(
     if registry.is_simulated(backend):
         raise UserError(f"--on {backend}: system '{system}' cannot be simulated: pass --on local")
     model = resolve_plan(simulation)
+    assert model.system.releases is not None
     real: System = registry.load("systems", system)
     declared = {each.name for each in list_declared_settings(real, model.workload)}
     declared -= {each.name for each in model.backend.settings}

@@ -29,6 +29,7 @@ from ..testing.guide import Guide, number_faults
 from ..testing.limit import NO_LIMIT, Limit
 from ..testing.records import Baseline, ScenarioRecord
 from ..testing.striker import ScheduledFault
+from ..workload import ComposeWorkload
 from .journal import Journal
 from .observation import Observation
 from .planning import ScenarioPlan
@@ -62,6 +63,7 @@ def execute_run(
 ) -> Run:
     """Implement `Execute`, with the run directories below `root`."""
     plan = resolve_plan(spec)
+    assert isinstance(plan.workload, ComposeWorkload)
     plan.workload.guide = guide
     plan.workload.limit = limit
 
