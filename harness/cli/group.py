@@ -76,6 +76,7 @@ COMMANDS = {name: summary for section in COMMAND_SECTIONS.values() for name, sum
 ACTIVITIES = {
     "check": "reading and checking the history",
     "convert": "converting the history",
+    "explore": "preparing or ending the search",
     "report": "writing the report",
     "runs": "reading the runs",
     "compare": "reading the runs",

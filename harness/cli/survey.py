@@ -33,17 +33,18 @@ def search_after_survey(
 
     A `SuiteSurvey` writes its suite to `suite` as soon as that is confirmed, and again after each stage.
     """
-    seen, is_written = 0, False
+    seen, is_written, possible = 0, False, survey.count_possible_runs()
 
     def observe() -> bool:
-        nonlocal seen, is_written
+        nonlocal seen, is_written, possible
         should_end = display.announce(survey.found.values())
-        if isinstance(survey, SuiteSurvey) and not is_written and seen < len(survey.records):
-            seen, is_written = len(survey.records), survey.has_confirmed_suite()
-            if is_written:
+        if seen < len(survey.records):
+            seen, possible = len(survey.records), survey.count_possible_runs()
+            if isinstance(survey, SuiteSurvey) and not is_written and survey.has_confirmed_suite():
+                is_written = True
                 write_suite(survey, suite)
                 display.tell("confirmed a suite", shorten_path(suite))
-        progress.draw_progress_line(_describe_progress(survey))
+        progress.draw_progress_line(_describe_progress(survey, possible))
         return should_end
 
     survey.run(cores, observe)
@@ -64,9 +65,9 @@ def search_after_survey(
     return exploration
 
 
-def _describe_progress(survey: Survey) -> str:
+def _describe_progress(survey: Survey, possible: int) -> str:
     extra = sum(run.is_extra or run.is_trial for run in survey.records)
-    text = f"{survey.runs} of {len(survey.cells)} short runs finished" + f", and {extra} more" * bool(extra)
+    text = f"{survey.runs} of {possible} short runs finished" + f", and {extra} more" * bool(extra)
     running = [f"{run.workload} {run.describe_faults()}" for run in survey.running.values()]
     return f"{text}; waiting for {join_names_as_english_list(running)}" if running else text
 

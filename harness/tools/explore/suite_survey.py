@@ -61,6 +61,11 @@ class SuiteSurvey(Survey):
         draft.omissions[:0] = self._list_turned_off(draft)
         return draft
 
+    def count_possible_runs(self) -> int:
+        draft = self.draft()
+        missing = (cell for cell in self.cells.values() if cell.is_missing)
+        return self.runs + sum(not draft.omits(cell.workload, CALM) for cell in missing)
+
     def has_confirmed_suite(self) -> bool:
         draft = self.draft()
         return bool(draft.entries) and draft.is_confirmed and not self._unsettled

@@ -124,6 +124,10 @@ class Survey:
     def runs(self) -> int:
         return sum(each.status != "not run" for each in self.cells.values())
 
+    def count_possible_runs(self) -> int:
+        """Return how many cells of the table have a run, or will get one."""
+        return self.runs + sum(cell.is_missing for cell in self.cells.values())
+
     def _list_ready(self) -> list[Job]:
         return [x for x in self._waiting if x.cell.fault == CALM or x.cell.workload not in self._unsettled]
 

@@ -162,6 +162,8 @@ def search(tmp_path, adapter, find, *, runs=200, **fields):
         survey.apply(
             replace(cell, status=status, findings=findings, folder=folder, command="chaos test\n[x]")
         )
+    if len(survey.records) < runs:  # The progress line does not wait for runs that will not be made.
+        assert survey.count_possible_runs() == survey.runs
     exploration = Exploration(strategy="enumerate", suite=write_suite(survey, tmp_path / "suite.toml"))
     survey.add_to(exploration)
     return exploration, spec, load_suite(tmp_path / "suite.toml").tests
