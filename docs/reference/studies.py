@@ -74,7 +74,8 @@ These differences remain:
 - The broker keeps three replicas, `min.insync.replicas=2`, `isolation.level=read_committed` and
   `auto.offset.reset=earliest`, because they define what is tested.
 - `offsets.topic.num.partitions` and `transaction.state.log.num.partitions` are 4, and not 50, which saves
-  CPU time. `auto.create.topics.enable` is off, and a poll returns fewer than Kafka's 500 records.
+  CPU time. `auto.create.topics.enable` is off, and a poll returns fewer than Kafka's 500 records,
+  except in `eos`.
 - Kafka returns leadership to the preferred replica every 300 s. The model never does.
 - The store places tokens by a hash. Cassandra's shipped file allocates its 16 tokens, which balances the load
   better: with eight nodes and three replicas, its allocator gives the fullest node 1.015 times the mean.

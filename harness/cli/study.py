@@ -17,6 +17,7 @@ from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import design
 from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep.cells import Cell
+from ..campaign.sweep.failures import SEEDS
 from ..campaign.sweep.folder import FAILURES
 from ..campaign.sweep.matrix import (
     NO_FAULTS,
@@ -131,7 +132,7 @@ def _plan(asked: Matrix, fields: Mapping[str, Any]) -> tuple[Matrix, Matrix | No
     check_size("--vary", len(asked.rows), asked.seeds)
     search_seeds = asked.seeds if asked.nemeses else design.count_search_seeds(asked)
     if not search_seeds:
-        asked = replace(asked, seeds=fields.get("seeds", design.SEEDS))
+        asked = replace(asked, seeds=fields.get("seeds", SEEDS))
         return design.plan_failures(asked, fields.get("time_limit_ms")), None
 
     if not asked.nemeses:
@@ -140,7 +141,7 @@ def _plan(asked: Matrix, fields: Mapping[str, Any]) -> tuple[Matrix, Matrix | No
         return asked, None
     validate_matrix(asked)
     try:
-        failures = design.plan_failures(replace(asked, seeds=design.SEEDS))
+        failures = design.plan_failures(replace(asked, seeds=SEEDS))
         validate_matrix(failures)
     except UserError as error:
         # The search has its own defaults, with which the settings are valid.

@@ -12,6 +12,7 @@ from .observation.view import list_voters
 
 RESTART_MS = 500
 BLACKOUT_MS = 5_000
+HANG_AHEAD_MS = 700
 LAG_CHECK_FACTOR = 1.5
 """A leader looks for lagging followers twice in each `replica.lag.time.max.ms`."""
 _WORKLOADS = {
@@ -145,6 +146,17 @@ def _list_consumer_failures(topology: Topology, config: Mapping[str, Any]) -> It
         only_for=("static", "group.instance.id"),
     )
 
+    # No fault stops a consumer's processing without its heartbeats, so the workload does that itself.
+    hang_ms = outlast(config["max.poll.interval.ms"])
+    yield StandardFailure(
+        name="consumer hung",
+        when="when a consumer hangs while it processes records",
+        schedule=Schedule(),
+        time_limit_ms=START_MS + hang_ms + AFTERMATH_MS,
+        settings={"group.hang.at.ms": START_MS, "group.hang.ms": hang_ms},
+        only_for=("max.poll.interval.ms",),
+    )
+
 
 def _list_producer_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[StandardFailure]:
     cleanup_ms = config.get("transaction.abort.timed.out.transaction.cleanup.interval.ms", 0)
@@ -154,6 +166,6 @@ def _list_producer_failures(topology: Topology, config: Mapping[str, Any]) -> It
         "kill",
         "+".join(topology.parties["consumer"]),
         outlast(config["transaction.timeout.ms"] + cleanup_ms),
-        # Some transaction is then nearly always open, and no successor aborts it.
-        settings={"eos.hold.ms": 900, "eos.transactional.id": "instance"},
+        # The kill then interrupts a transaction, and no successor aborts it.
+        settings={"eos.hang.at.ms": START_MS - HANG_AHEAD_MS, "eos.transactional.id": "instance"},
     )

@@ -21,8 +21,6 @@ from ..fitting_defaults import BUNDLED_SYSTEMS, PREFERRED_WORKLOADS
 from .failures import list_failures
 from .matrix import NO_FAULTS, Matrix, Row, cell_spec
 
-SEEDS = 1
-"""The default for standard failures, whose times hardly depend on the seed."""
 SEEDS_OF_UNSAFE_WORKLOAD = 3
 
 

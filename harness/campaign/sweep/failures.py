@@ -17,6 +17,8 @@ from ...api.system import System
 from ...api.workload import Workload
 from ...run.planning.plan import resolve_plan
 
+SEEDS = 1
+"""The default for standard failures, whose times hardly depend on the seed."""
 MAX_RATE = 30.0
 """The default rate is half the workload's own, but at most this. A lower one blurs a group's outages."""
 
@@ -35,7 +37,8 @@ def list_failures(spec: Spec, studied: Collection[str] = ()) -> list[StandardFai
 
 def find_failure(spec: Spec, name: str, duration_ms: int | None = None) -> StandardFailure:
     """Return the standard failure of this name. `duration_ms` replaces the duration of its last fault."""
-    known = {failure.name: failure for failure in _list_declared(spec) if failure.schedule}
+    declared = _list_declared(spec)
+    known = {failure.name: failure for failure in declared if failure.schedule and failure.schedule.faults}
     if name not in known:
         raise make_unknown_name_error("failure", name, known)
     failure = known[name]

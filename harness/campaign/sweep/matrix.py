@@ -29,7 +29,7 @@ from ..coverage import required_situations
 from ..definition import AtLeastOne, TestDefinition, apply_options_to_test, parse_test_options
 from ..expect import parse_expected_anomalies
 from .answer import validate_answer
-from .failures import apply_failure, find_failure
+from .failures import SEEDS, apply_failure, find_failure
 from .figures import TOTALS
 
 FORMAT_VERSION = 1
@@ -298,9 +298,15 @@ def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], own: Sequence[An
         changes = {"schedule": failure.schedule, "time_limit_ms": failure.time_limit_ms} if failure else {}
         rows.append(msgspec.structs.replace(row, changes=changes | row.changes))
     common = find_longest(given[FAILURE])
-    if "time_limit_ms" in parse_test_options(list_test_options(given), Matrix):
+    options = parse_test_options(list_test_options(given), Matrix)
+    if "time_limit_ms" in options:
         common = msgspec.structs.replace(common, time_limit_ms=0)
-    return msgspec.structs.replace(apply_failure(matrix, common), nemeses=(SCHEDULE,), rows=tuple(rows))
+    return msgspec.structs.replace(
+        apply_failure(matrix, common),
+        nemeses=(SCHEDULE,),
+        rows=tuple(rows),
+        seeds=options.get("seeds", SEEDS),
+    )
 
 
 def list_test_options(given: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.sweep.design import choose_options, count_search_seeds, plan_failures
 from chaos_harness.harness.campaign.sweep.experiment import list_ignored_settings
 from chaos_harness.harness.campaign.sweep.failures import apply_failure, list_failures
+from chaos_harness.harness.campaign.sweep.figures import summarize_impacts
 from chaos_harness.harness.campaign.sweep.matrix import (
     build_sweep_matrix_from_dict,
     cell_spec,
@@ -20,6 +21,7 @@ from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.command_line import invoke
 
+CLEANUP_INTERVAL = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
 SITES = {
     "ring.locations": "n1=east/a,n2=east/b,n3=west/a,n4=west/b",
     "replication.datacenters": "east=2,west=2",
@@ -114,6 +116,34 @@ def test_a_site_is_selected_by_its_name(name, targets):
     brief = msgspec.structs.replace(apply_failure(spec, failure), time_limit_ms=9_000)
     kills = [op for op in execute_spec(brief, root=None).history.ops if (op.f, op.type) == ("kill", "ok")]
     assert list(kills[0].value["targets"]) == targets
+
+
+def measure_stops(name, workload, settings):
+    spec = Spec(workload=workload, settings={**settings, "final.contract": False})
+    [failure] = [failure for failure in list_failures(spec, settings) if failure.name == name]
+    result = execute_spec(apply_failure(spec, failure), root=None).result
+    assert result.verdict == "valid"
+    return summarize_impacts([result.impact])
+
+
+@pytest.mark.long
+def test_a_killed_producer_stops_the_output_only_until_its_transaction_times_out():
+    """To the timeout, add 0.7 s of hanging before the kill, the cleanup, and 2 s for the clients' polls."""
+    timeouts = {"transaction.timeout.ms": 6_000, CLEANUP_INTERVAL: 1_000}
+    assert 6 <= measure_stops("producer killed", "eos", timeouts)["output stopped"].median <= 9.7
+
+
+@pytest.mark.long
+def test_a_hung_consumer_stops_its_partition_until_it_is_evicted():
+    """It hangs for 15 s. The others learn of the rebalance at their next heartbeat, within 3 s."""
+    stops = measure_stops("consumer hung", "group", {"max.poll.interval.ms": 5_000})
+    assert 5 <= stops["reads stopped"].median <= 10
+
+
+def test_a_file_with_one_standard_failure_runs_it_once():
+    keys = {"workload": "produce", "failure": "leader killed"}
+    assert build_sweep_matrix_from_dict(keys).seeds == 1
+    assert build_sweep_matrix_from_dict(keys | {"seeds": 4}).seeds == 4
 
 
 @pytest.mark.long

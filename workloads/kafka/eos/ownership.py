@@ -21,6 +21,7 @@ from .pipeline import STEPS
 from .transactional_ids import TransactionalIds
 
 IDLE_MS = 50.0
+HANG_MS = 5_000
 STALL_STEPS = ("begun", "sent", "offsets-added")
 
 
@@ -33,6 +34,8 @@ class Hazards(msgspec.Struct, frozen=True):
     stall_ms: tuple[float, float]
     hold_ms: float = 0.0
     """The longest time for which a transaction stays open after its last write."""
+    hang_at_ms: float = 0.0
+    """The time from which the first instance of each pipeline keeps its transactions open, or 0."""
 
 
 class Ownership:
@@ -77,6 +80,8 @@ class Ownership:
 
     def draw_hold(self, context: Context, pipeline: int, hazards: Hazards) -> dict[str, int]:
         """Return the part of a transaction's plan that keeps it open."""
+        if 0 < hazards.hang_at_ms <= context.now_ms and self.claims[pipeline] == 1:
+            return {"hold_ms": HANG_MS}
         if hazards.hold_ms:
             return {"hold_ms": round(context.random.uniform(0, hazards.hold_ms))}
         return {} if self._ids is None else self._ids.draw_hold(pipeline, context)

@@ -16,6 +16,13 @@ from ..operations.variations import declare_hold
 workload = Scope("workload")
 
 HOLD = declare_hold("eos")
+HANG_AT = workload(
+    "eos.hang.at.ms",
+    0,
+    "Time from which the first instance of each pipeline keeps every transaction open for 5 s, so that a "
+    "kill interrupts one. Its successors do not. 0 means never",
+    minimum=0,
+)
 SETTINGS: tuple[Setting, ...] = (
     workload(
         "eos.partitions",
@@ -94,6 +101,7 @@ SETTINGS: tuple[Setting, ...] = (
         off=0,
     ),
     HOLD,
+    HANG_AT,
     WITNESS_SHARE,
     PADDING,
     VARIED_FETCHES,

@@ -48,7 +48,7 @@ from ..operations.topics import create_topics
 from ..operations.variations import list_transaction_variations
 from .ownership import Drain, Hazards, Ownership, Transfers
 from .pipeline import Pipeline, PipelineOptions
-from .settings import HOLD, SETTINGS
+from .settings import HANG_AT, HOLD, SETTINGS
 from .transactional_ids import TransactionalIds
 
 INPUT, OUTPUT, GROUP = "input", "output", "eos"
@@ -94,6 +94,8 @@ class Eos(ReadsLogBack):
         "eos.abort.probability": 0,
         "eos.crash.probability": 0,
         "eos.stall.probability": 0,
+        # As Kafka's max.poll.records. With small batches, the catch-up after a fault would prolong its stop.
+        "eos.batch.records": 500,
         "witness.share": 0,
     }
     checkers = ("exactly-once", "log", "availability")
@@ -286,6 +288,7 @@ def _read_abort_crash_stall_settings(config: Mapping[str, Any]) -> Hazards:
         stall=float(config["eos.stall.probability"]),
         stall_ms=(0.2 * timeout_ms, 1.3 * timeout_ms),
         hold_ms=float(config.get(HOLD.name, 0)),
+        hang_at_ms=float(config.get(HANG_AT.name, 0)),
     )
 
 

@@ -119,6 +119,14 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=0,
         maximum=3_600_000,
     ),
+    workload(
+        "group.hang.ms",
+        0,
+        "Time for which one member hangs while it processes records. It keeps sending heartbeats",
+        minimum=0,
+        maximum=3_600_000,
+    ),
+    workload("group.hang.at.ms", 8_000, "Time at which that member begins to hang", minimum=0),
     _make_probability_setting(
         "group.crash.probability",
         0.02,

@@ -4,6 +4,7 @@ or leave and rejoin later.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -41,6 +42,8 @@ class Hazards(msgspec.Struct, frozen=True):
     break_from_ms: float = 0.0
     break_ms: float = 0.0
     timeout_ms: int = TURN_TIMEOUT_MS
+    hang_from_ms: float = 0.0
+    hang_ms: float = 0.0
 
     @staticmethod
     def from_config(config: Mapping[str, Any], time_limit_ms: float) -> Hazards:
@@ -53,6 +56,8 @@ class Hazards(msgspec.Struct, frozen=True):
             break_ms=float(config["group.break.ms"]),
             poll_interval_ms=min(LONG_MS, float(config.get("max.poll.interval.ms", 30_000))),
             timeout_ms=get_turn_timeout_ms(config),
+            hang_from_ms=float(config.get("group.hang.at.ms", 0)),
+            hang_ms=float(config.get("group.hang.ms", 0)),
         )
 
 
@@ -65,6 +70,8 @@ class Turns:
         self._hazards = hazards
         self._back_ms: dict[int, float] = {}
         self._on_break: set[int] = set()
+        self._hanging: int | None = None
+        """The slot of the member whose current turn is planned to hang."""
 
     def next(self, context: Context) -> Invocation | Wait | None:
         back_ms = self._back_ms.get(context.slot, 0.0)
@@ -74,7 +81,18 @@ class Turns:
         if 0 <= since_ms < self._hazards.break_ms and context.slot not in self._on_break:
             self._on_break.add(context.slot)
             return make_consume_invocation({"plan": "leave"}, self._hazards.timeout_ms)
-        return make_consume_invocation(self._draw_member_fate(context), self._hazards.timeout_ms)
+        plan = self._plan_hang(context) or self._draw_member_fate(context)
+        return make_consume_invocation(plan, self._hazards.timeout_ms)
+
+    def _plan_hang(self, context: Context) -> dict[str, Any] | None:
+        """Return the plan to hang, if it is time. Only a member that gets records can hang, so the members
+        try one after the other.
+        """
+        left_ms = self._hazards.hang_from_ms + self._hazards.hang_ms - context.now_ms
+        if self._hanging is not None or not 0 < left_ms <= self._hazards.hang_ms:
+            return None
+        self._hanging = context.slot
+        return {"plan": "stall", "at": "polled", "stall_ms": math.ceil(left_ms)}
 
     def _draw_member_fate(self, context: Context) -> dict[str, Any]:
         draw, hazards = context.random.random(), self._hazards
@@ -88,6 +106,8 @@ class Turns:
         return {"plan": "work"}
 
     def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
+        if context.slot == self._hanging:
+            self._hanging = None
         if completion.type == "info" or completion.retire:
             away_ms = context.random.uniform(0.0, self._hazards.away_ms)
             back_ms = context.now_ms + away_ms
