@@ -38,34 +38,31 @@ OUTPUT_CAPABILITIES = frozenset({"groups", "log-transactions"})
 def collect_evidence(
     history: History, context: CheckContext, workload: Workload, waits: Sequence[Wait] = ()
 ) -> Evidence:
-    """Return the work of a run. `waits` are inputs that only a checker can follow."""
+    """Gather the work from which a run's outages and latency are measured: the probes, the workload's own
+    requests, and the inputs that must lead to an output. `waits` are inputs that only a checker can follow.
+    """
     span, probing = get_main_phase(history, context), context.probing
     faults = Spans(fault.span for fault in list_faults(history, span.end))
-    first_fault = min((start for start, _ in faults), default=span.end)
-    last_heal = max((end for _, end in faults), default=0)
-    calm_since = last_heal if last_heal < span.end else None
     absences = _find_absences(history, context)
     requests = list(list_requests(history.operations, span.end, get_kinds(context)))
     unexcused = list(excuse_struck(requests, absences, history.end_ns))
     outputs = _follow_inputs(history, context, workload, span, absences, waits)
 
-    # The workload's own work replaces the probes that are missing.
+    # The probes measure the writes and the reads. The workload's own requests replace those that are missing.
     probed = collect_probes(probing, has_output=bool(outputs)) if probing else Evidence(span, {}, (), {})
     backlogs, unmeasured = dict(probed.backlogs), dict(probed.unmeasured)
     missing = [name for name in REQUEST_KINDS if name not in backlogs and unmeasured.get(name) != NO_READS]
     if missing:
         own = _collect_own_work(history, context, unexcused, span)
-        for name in missing:
-            if name in own.backlogs:
-                backlogs[name] = own.backlogs[name]
-                unmeasured.pop(name, None)
-            elif name not in unmeasured or (own.unmeasured[name] == NO_READS and not probed.backlogs):
-                unmeasured[name] = own.unmeasured[name]
+        backlogs, unmeasured = _replace_probes(probed, own, missing)
 
     samples = [*sample_requests(requests), *probed.samples]
     if outputs:
         samples.insert(0, _sample_inputs(outputs["output"], probing if workload.result_topics else None))
+
+    # An output that stops is an outage too, unless the consumers are slow on purpose.
     if outputs and not workload.slow_consumers:
+        first_fault = min((start for start, _ in faults), default=span.end)
         outputs["output"] = omit_start_up(outputs["output"], first_fault)
         backlogs |= outputs
         if "reads" in missing:
@@ -73,23 +70,15 @@ def collect_evidence(
             backlogs.pop("reads", None)
             unmeasured.pop("reads", None)
 
-    # The turns of a pipeline also wait for inputs and for their group, which the output shows.
-    plain = [request for request in unexcused if "plan" not in request.operation.invoke.extra]
-    stalls, longest_waits = {}, {}
-    for name, kind in REQUEST_KINDS.items():
-        alike = [request for request in plain if request.kind == kind]
-        probes = probed.backlogs.get(name)
-        stalls[name], wait = _compare_with_probes(alike, probes, probing, faults, span)
-        found = [wait, *(find_longest_wait(b) for b in backlogs.values() if b.is_output and kind == READ)]
-        if kind == READ and probes and probing and not probing.has_all_shards:
-            # Where writes stall and nothing reads their keys, reads may have been down too.
-            stalls[name] += find_stalls(plain, faults, span)
-            found.append(WaitBounds(0, find_longest_stall(plain, faults, span)))
-        longest_waits[name] = _merge_waits(found)
+    stalls, longest_waits = _measure_waits(unexcused, backlogs, probed, probing, faults, span)
 
+    # If the last fault has ended, an outage can be followed past the end of the main phase.
+    last_heal = max((end for _, end in faults), default=0)
+    calm_since = last_heal if last_heal < span.end else None
     backlogs = {name: backlog._replace(calm_since=calm_since) for name, backlog in backlogs.items()}
-    whole = Span(min(span.start, probed.span.start), max(span.end, probed.span.end))
-    return Evidence(whole, backlogs, samples, unmeasured, requests, stalls, longest_waits)
+
+    observed = Span(min(span.start, probed.span.start), max(span.end, probed.span.end))
+    return Evidence(observed, backlogs, samples, unmeasured, requests, stalls, longest_waits)
 
 
 def get_main_phase(history: History, context: CheckContext) -> Span:
@@ -115,6 +104,7 @@ def _collect_own_work(
         return evidence
     if not any(kinds.get(op.f) == POLL or op.f == "transfer" for op in history.operations):
         return evidence
+
     deliveries = [
         Wait(partition, min(time, span.end - 1), time)
         for partition, _, time in list_deliveries(history, kinds)
@@ -125,6 +115,51 @@ def _collect_own_work(
     return evidence._replace(backlogs={**evidence.backlogs, "reads": Backlog(deliveries, span)})
 
 
+def _replace_probes(
+    probed: Evidence, own: Evidence, missing: Sequence[str]
+) -> tuple[dict[str, Backlog], dict[str, str]]:
+    """Return `backlogs` and `unmeasured` of the probes, with the workload's `own` for the `missing` names."""
+    backlogs, unmeasured = dict(probed.backlogs), dict(probed.unmeasured)
+    for name in missing:
+        if name in own.backlogs:
+            backlogs[name] = own.backlogs[name]
+            unmeasured.pop(name, None)
+        # Keep the probes' reason, unless they measured nothing and the workload has no reads to measure.
+        elif name not in unmeasured or (own.unmeasured[name] == NO_READS and not probed.backlogs):
+            unmeasured[name] = own.unmeasured[name]
+    return backlogs, unmeasured
+
+
+def _measure_waits(
+    requests: Sequence[Request],
+    backlogs: Mapping[str, Backlog],
+    probed: Evidence,
+    probing: Probing | None,
+    faults: Spans,
+    span: Span,
+) -> tuple[dict[str, list[Gap]], dict[str, WaitBounds]]:
+    """Return the stalls of the workload's requests that the probes may have missed, and the longest wait of
+    any work. Both have an entry for `writes` and one for `reads`, whose waits include those for outputs.
+    """
+    # The turns of a pipeline also wait for inputs and for their group, which the output shows.
+    plain = [request for request in requests if "plan" not in request.operation.invoke.extra]
+
+    stalls, longest_waits = {}, {}
+    for name, kind in REQUEST_KINDS.items():
+        alike = [request for request in plain if request.kind == kind]
+        probes = probed.backlogs.get(name)
+        stalls[name], wait = _compare_with_probes(alike, probes, probing, faults, span)
+        waits = [wait]
+        if kind == READ:
+            waits += [find_longest_wait(backlog) for backlog in backlogs.values() if backlog.is_output]
+            if probes and probing and not probing.has_all_shards:
+                # Where writes stall and nothing reads their keys, reads may have been down too.
+                stalls[name] += find_stalls(plain, faults, span)
+                waits.append(WaitBounds(0, find_longest_stall(plain, faults, span)))
+        longest_waits[name] = _merge_waits(waits)
+    return stalls, longest_waits
+
+
 def _compare_with_probes(
     requests: Sequence[Request], probes: Backlog | None, probing: Probing | None, faults: Spans, span: Span
 ) -> tuple[list[Gap], WaitBounds]:
@@ -132,6 +167,7 @@ def _compare_with_probes(
     low = find_longest_wait(await_responses(requests, span)).low
     high = max(low, find_longest_stall(requests, faults, span))
     probed = find_longest_wait(probes) if probes else WaitBounds(0, 0)
+    # The probes can rule out a stall only if they cover every shard.
     if probes is None or probing is None or not probing.has_all_shards:
         return find_stalls(requests, faults, span), _merge_waits([WaitBounds(low, high), probed])
 
@@ -144,6 +180,8 @@ def _compare_with_probes(
         served = [replace(request.wait, unit=unit) for unit in units for request in requests]
         silence = find_longest_silence(probes._replace(waits=[*probes.waits, *served]))
         wait = wait._replace(high=max(wait.low, min(wait.high, silence)))
+
+    # Damage to a file can stall one partition of a log without stopping the probes' partitions.
     if not probing.is_log:
         return [], wait
     return list(omit_shared(find_stalls(requests, faults, span), find_gaps(probes), faults)), wait
@@ -161,32 +199,44 @@ def _follow_inputs(
     absences: Sequence[Spans],
     waits: Sequence[Wait],
 ) -> dict[str, Backlog]:
-    """Return the inputs of a group, a transaction or a pipeline under `output`, if the workload has any, and
-    a pipeline's outputs under `commits`.
+    """Return how long each input of a group, a transaction or a pipeline waited for its result, under
+    `output`, and how long a pipeline's committed outputs took to become visible, under `commits`.
+
+    The result is empty if the workload has no such inputs, or if they cannot be followed.
     """
     if waits:
         return {"output": Backlog(waits, span, is_output=True)}
-    results = _find_results(history, context, workload) if workload.result_topics else None
-    visible: dict[str, int] | None = None
-    if results is not None:
-        visible = {}
-        for value, time in results.items():
-            visible.setdefault(workload.find_input(value), time)
-    elif workload.result_topics or (
-        OUTPUT_CAPABILITIES.isdisjoint(workload.requires) and not workload.slow_consumers
-    ):
+
+    # Results that go to a topic are visible once the observer has read them.
+    results = visible = None
+    if workload.result_topics:
+        results = _find_results(history, context, workload)
+        if results is None:
+            return {}
+        visible = _index_by_input(results, workload)
+    elif OUTPUT_CAPABILITIES.isdisjoint(workload.requires) and not workload.slow_consumers:
         return {}
 
     turns = list_turns(history, get_kinds(context), absences)
     waits = list_waits(history, turns, visible)
-    if not waits or (visible is None and not any(turn.operation.start < span.end for turn in turns)):
+    has_consumed = any(turn.operation.start < span.end for turn in turns)
+    if not waits or (visible is None and not has_consumed):
         return {}
+
     # The readers of a transaction's results hold nothing up, because the observer reads them too.
     pauses = [turn.pause for turn in turns if turn.pause and (visible is None or turn.operation.f != "poll")]
     backlogs = {"output": Backlog(waits, span, pauses, is_output=True)}
     if results is not None:
         backlogs["commits"] = Backlog(list(list_commits(history, results)), span, is_output=True)
     return backlogs
+
+
+def _index_by_input(results: Mapping[str, int], workload: Workload) -> dict[str, int]:
+    """Return when the first result of each input was seen. `results` must be in order of time."""
+    visible: dict[str, int] = {}
+    for value, time in results.items():
+        visible.setdefault(workload.find_input(value), time)
+    return visible
 
 
 def _find_results(history: History, context: CheckContext, workload: Workload) -> dict[str, int] | None:
@@ -210,8 +260,11 @@ def _sample_inputs(backlog: Backlog, observed: Probing | None) -> Samples:
 
 
 def _find_absences(history: History, context: CheckContext) -> list[Spans]:
+    """Return, for each client slot, the times in which a fault struck its host."""
     faults = find_fault_intervals(history)
     return [
-        Spans((each.earliest_start, each.end or history.end_ns) for each in faults if host in each.targets)
+        Spans(
+            (fault.earliest_start, fault.end or history.end_ns) for fault in faults if host in fault.targets
+        )
         for host in make_client_host_names(context.concurrency)
     ]

@@ -32,9 +32,12 @@ def find_deposing_faults(
         return [fault.earliest_start for fault in faults if _spares_a_node(fault, nodes)]
 
     def has_deposed(fault: FaultInterval) -> bool:
-        # An election that began during the fault may end after it.
+        # An election that began during the fault may end after it, but counts only until the next fault.
         ended = fault.end or history.end_ns
-        until = min([ended + AFTERMATH_NS, *(f.earliest_start for f in faults if f.earliest_start > ended)])
+        later_starts = [other.earliest_start for other in faults if other.earliest_start > ended]
+        until = min([ended + AFTERMATH_NS, *later_starts])
+
+        # A log's first election deposes no leader, and neither does one between nodes that were both stopped.
         stopped = set(fault.targets if fault.fault_kind_definition.leaves == "stopped" else ())
         return any(
             fault.earliest_start <= time <= until and former is not None and not {former, leader} <= stopped

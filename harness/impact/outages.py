@@ -75,18 +75,20 @@ def find_gaps(backlog: Backlog) -> list[Gap]:
 
 
 def find_longest_wait(backlog: Backlog) -> WaitBounds:
-    """Return the longest time for which work waited until it, or later work of its unit, completed.
-
-    A probe that fails says nothing about the time until the next, so the lower bound ends with the last one.
+    """Return the bounds of the longest time for which work waited until it, or later work of its unit,
+    completed.
     """
     pauses, low, high = _Pauses(backlog.pauses), 0, 0
     for waits in _group_by_unit(backlog).values():
-        until, last_failure = backlog.span.end, None
+        # Go backwards in time, so that the unit's next success, and the last failure before it, are known.
+        next_success, last_failure = backlog.span.end, None
         for wait in reversed(waits):
-            if wait.done is not None and wait.done - wait.paused < until:
-                until, last_failure = wait.done - wait.paused, None
-            start, end = pauses.skip(wait.start), min(until, wait.withdrawn or until)
+            if wait.done is not None and wait.done - wait.paused < next_success:
+                next_success, last_failure = wait.done - wait.paused, None
+            start, end = pauses.skip(wait.start), min(next_success, wait.withdrawn or next_success)
             high = max(high, end - start)
+
+            # A failed probe proves nothing about the time until the next one, so the lower bound ends there.
             if wait.done is None and wait.withdrawn is None and not backlog.is_output:
                 last_failure = last_failure or wait.start
                 end = min(end, last_failure)
@@ -129,26 +131,36 @@ def _follow(gap: Gap, waits: Iterable[Wait], backlog: Backlog) -> Gap:
 
 
 def _find_gaps(waits: list[Wait], backlog: Backlog, pauses: _Pauses) -> Iterator[tuple[Span, Span | None]]:
-    served, end = backlog.span
-    paused: dict[int, int] = {}
+    """Yield the possible and the proven outage in each long gap between two completions of one unit.
+    `waits` must be in order of their starts.
+    """
+    last_served, end = backlog.span
+    pause_by_completion: dict[int, int] = {}
     for wait in waits:
         if wait.done is not None and wait.done < end:
-            paused[wait.done] = max(wait.paused, paused.get(wait.done, 0))
-    dones = (inf if wait.done is None else wait.done for wait in reversed(waits))
-    untils = list(accumulate(dones, min))[::-1]
+            pause_by_completion[wait.done] = max(wait.paused, pause_by_completion.get(wait.done, 0))
+
+    # Work waits until it or later work completes, so its ends are sorted like its starts.
+    completions = (inf if wait.done is None else wait.done for wait in reversed(waits))
+    ends = list(accumulate(completions, min))[::-1]
     starts = [wait.start for wait in waits]
-    for resumed in (*sorted(paused), end):
-        if resumed - served >= MIN_OUTAGE:
-            # Both lists are sorted, so the work that waits in this gap is a slice.
-            first, last = bisect_right(untils, served), bisect_right(starts, resumed)
-            waiting = _join_waits(waits, first, last, Span(served, resumed))
-            since = max(served, starts[first]) if first < last else resumed
-            possible = Span(since if backlog.is_output else served, resumed)
-            start = pauses.skip(waiting.start)
-            proven = Span(start, min(waiting.end, resumed - paused.get(resumed, 0)))
+
+    for resumed in (*sorted(pause_by_completion), end):
+        if resumed - last_served >= MIN_OUTAGE:
+            # The work that waits in this gap is `waits[first:last]`.
+            first, last = bisect_right(ends, last_served), bisect_right(starts, resumed)
+
+            # An output can stop only once an input waits. Other work only samples the service.
+            first_waiting = max(last_served, starts[first]) if first < last else resumed
+            possible = Span(first_waiting if backlog.is_output else last_served, resumed)
+
+            # The proven part excludes the clients' own pauses at both ends.
+            waiting = _join_waits(waits, first, last, Span(last_served, resumed))
+            before_pause = resumed - pause_by_completion.get(resumed, 0)
+            proven = Span(pauses.skip(waiting.start), min(waiting.end, before_pause))
             if _measure(possible) >= MIN_OUTAGE:
                 yield possible, proven if _measure(proven) >= MIN_OUTAGE else None
-        served = max(served, resumed)
+        last_served = max(last_served, resumed)
 
 
 def _join_waits(waits: list[Wait], first: int, last: int, gap: Span) -> Span:
@@ -178,20 +190,24 @@ class _Pauses:
 
 
 def summarize(gaps: Sequence[Gap], heals: Sequence[Heal] = ()) -> Outage:
-    """Return the outage of some gaps. `heals` must be in order of time."""
+    """Combine the gaps of all units into one `Outage`. `heals` must be in order of time."""
+    # Proven gaps that overlap form one period, and give the lower bounds.
     proven = [(gap.proven, gap) for gap in gaps if gap.proven]
     down = Spans(span for span, _ in proven)
-    members: dict[int, list[Gap]] = {}
+    gaps_by_period: dict[int, list[Gap]] = {}
     for span, gap in proven:
-        members.setdefault(down.count_ended(span.start), []).append(gap)
-    unproven = (gap.possible for gap in gaps)
-    unobserved = Spans(each for each in Spans(unproven).subtract(down) if _measure(each) >= MIN_OUTAGE)
+        gaps_by_period.setdefault(down.count_ended(span.start), []).append(gap)
+
+    # The possible parts give the upper bound.
+    only_possible = Spans(gap.possible for gap in gaps).subtract(down)
+    unobserved = Spans(span for span in only_possible if _measure(span) >= MIN_OUTAGE)
     widest = max((_measure(gap.possible) for gap in gaps), default=0)
     widest_probed = max((_measure(gap.possible) for gap in gaps if gap.unit != UNPROBED), default=0)
+
     return Outage(
         total_s=to_seconds(down.total),
         longest_s=to_seconds(max((_measure(span) for span, _ in proven), default=0)),
-        periods=tuple(_describe(span, members[index], heals) for index, span in enumerate(down)),
+        periods=tuple(_describe(span, gaps_by_period[index], heals) for index, span in enumerate(down)),
         unobserved_s=to_seconds(unobserved.total),
         unobserved=tuple(Period(to_seconds(start), to_seconds(end)) for start, end in unobserved),
         longest_at_most_s=None if any(gap.is_unfinished for gap in gaps) else to_seconds(widest),
@@ -201,12 +217,13 @@ def summarize(gaps: Sequence[Gap], heals: Sequence[Heal] = ()) -> Outage:
 
 
 def _sum_downtime(gaps: Sequence[Gap], heals: Sequence[Heal]) -> Downtime:
-    units: dict[str, list[Gap]] = {}
+    """Return the bounds of the total time for which the worst affected partition or shard was down."""
+    by_unit: dict[str, list[Gap]] = {}
     for gap in gaps:
-        units.setdefault(gap.unit, []).append(gap)
-    proven = [Spans(gap.proven for gap in own if gap.proven) for own in units.values()]
+        by_unit.setdefault(gap.unit, []).append(gap)
+    proven = [Spans(gap.proven for gap in of_unit if gap.proven) for of_unit in by_unit.values()]
     worst = max(proven, key=attrgetter("total"), default=Spans())
-    most = max((Spans(gap.possible for gap in own).total for own in units.values()), default=0)
+    most = max((Spans(gap.possible for gap in of_unit).total for of_unit in by_unit.values()), default=0)
 
     # A stall that repeats lets a little work through, which may happen just when the fault ends.
     stalls = Spans(worst, max_gap=MIN_OUTAGE)
@@ -228,16 +245,21 @@ def _lasts_until_healed(outage: Span, heals: Sequence[Heal]) -> bool:
 
 
 def _describe(span: Span, gaps: list[Gap], heals: Sequence[Heal]) -> Period:
+    """Return the record of one period of outage, which consists of the overlapping `gaps`."""
     longest = max(gaps, key=lambda gap: _measure(gap.proven or gap.possible))
     is_unfinished = any(gap.is_unfinished for gap in gaps)
     is_healed = _lasts_until_healed(longest.proven or longest.possible, heals)
+
+    # The outage is partial if some unit was served for more than half of it.
     down: Counter[str] = Counter()
     for gap in gaps:
         down[gap.unit] += _measure(gap.possible)
+    is_partial = any(2 * down[unit] < _measure(span) for unit in longest.peers)
+
     return Period(
         to_seconds(span.start),
         to_seconds(span.end),
-        partial=any(2 * down[unit] < _measure(span) for unit in longest.peers),
+        partial=is_partial,
         unfinished=is_unfinished,
         until_healed=is_healed and not is_unfinished,
         is_output=longest.is_output,

@@ -25,17 +25,21 @@ class Turn(NamedTuple):
 
 
 def list_turns(history: History, kinds: Mapping[str, str], absences: Sequence[Spans]) -> list[Turn]:
-    """Return the turns of all consumers. `absences` has the faults that struck the client of each slot."""
+    """Return the operations in which consumers asked for inputs, each with the client's pauses before and
+    after it. `absences` has the faults that struck the client of each slot.
+    """
     slots: dict[int, list[Operation]] = {}
     for operation in history.operations:
         if isinstance(operation.process, int):
             slots.setdefault(operation.process % len(absences), []).append(operation)
+
     turns = []
     for slot, operations in slots.items():
         paused = 0
         for operation, following in zip_longest(operations, operations[1:]):
             pause = _find_pause(operation, following, history.end_ns)
-            pause = None if pause and absences[slot].overlaps(*pause) else pause
+            if pause and absences[slot].overlaps(*pause):
+                pause = None  # A fault may have held the client back, and not the workload's rate.
             if kinds.get(operation.f) == POLL or operation.f == "transfer":
                 turns.append(Turn(operation, pause, paused))
             paused = pause.end - pause.start if pause else 0
@@ -53,30 +57,36 @@ def _find_pause(operation: Operation, following: Operation | None, end: int) -> 
 
 
 def list_waits(history: History, turns: Iterable[Turn], visible: Mapping[str, int] | None) -> list[Wait]:
-    """Return the wait of each input, for each group that consumes it.
+    """Return how long each acknowledged input waited for its result, in each group that consumes it.
 
     `visible` has the time at which an observer saw the result of each input. Without it, a result is visible
     at the end of a successful turn.
     """
+    # Find when each group first received each input, and how long its consumer had paused before that.
     receipts: dict[str, dict[str, tuple[int, int]]] = {}
     takes_batches = True
     for operation, _, paused in turns:
         if (done := operation.completion) is None or done.type != "ok":
             continue
         takes_batches &= not isinstance(done.value, str)
-        received = receipts.setdefault("" if visible is not None else str(done.extra.get("group", "")), {})
-        receipt = done.time, paused
+        group = str(done.extra.get("group", "")) if visible is None else ""
+        received = receipts.setdefault(group, {})
         if visible is None or is_transfer(done.value):
-            for value in _list_values(done.value["inputs"] if is_transfer(done.value) else done.value):
+            inputs = done.value["inputs"] if is_transfer(done.value) else done.value
+            receipt = done.time, paused
+            for value in _list_values(inputs):
                 received[value] = min(receipt, received.get(value, receipt))
+
     waits = []
     for partition, value, sent, acknowledged in _list_inputs(history):
         for group, received in (receipts or {"": {}}).items():
-            done_at, paused = received.get(value, (None, 0))
-            done_at = done_at if visible is None else visible.get(value)
+            received_at, paused = received.get(value, (None, 0))
+            done_at = received_at if visible is None else visible.get(value)
             # A consumer that takes one record in each turn leaves the other partitions waiting by design.
             unit = f"{group} {partition}".strip() if takes_batches else group
-            waits.append(Wait(unit, min(acknowledged, done_at or acknowledged), done_at, sent, paused))
+            # The result can arrive before the input's acknowledgement does.
+            start = min(acknowledged, done_at or acknowledged)
+            waits.append(Wait(unit, start, done_at, sent, paused))
     return waits
 
 
@@ -127,5 +137,7 @@ def _list_sends(transaction: Op) -> list[Any]:
 def _list_values(records: Any) -> list[str]:
     """Return the value of one record, or those of a list of `[partition, offset, value]`."""
     if isinstance(records, list | tuple):
-        return [str(each[-1] if isinstance(each, list | tuple) and each else each) for each in records]
+        return [
+            str(record[-1] if isinstance(record, list | tuple) and record else record) for record in records
+        ]
     return [] if records is None or isinstance(records, dict) else [str(records)]

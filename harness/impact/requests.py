@@ -82,6 +82,7 @@ def find_longest_stall(requests: Sequence[Request], faults: Spans, span: Span) -
 
 
 def _list_stalls(requests: Sequence[Request], faults: Spans, span: Span) -> list[_Stall]:
+    """Group the failed and late requests into stalls, each of which ends when one of its keys is served."""
     troubled = list(_list_troubled(requests, faults, span.end))
     if not troubled:
         return []
@@ -89,9 +90,9 @@ def _list_stalls(requests: Sequence[Request], faults: Spans, span: Span) -> list
     events = [*((wait, True, r) for wait, r in troubled), *((wait, False, r) for wait, r in successes)]
 
     stalls: list[_Stall] = []
-    ongoing: dict[str | None, _Stall] = {}
+    ongoing: dict[str | None, _Stall] = {}  # The stall of each key, and under None the one that all share.
 
-    def add(name: str | None, wait: Span, keys: list[str]) -> None:
+    def start_or_extend(name: str | None, wait: Span, keys: list[str]) -> None:
         stall = ongoing.get(name)
         if stall is None or not _continues(stall, wait.start, faults):
             stall = ongoing[name] = _Stall(*wait, (wait, keys))
@@ -103,14 +104,14 @@ def _list_stalls(requests: Sequence[Request], faults: Spans, span: Span) -> list
         keys = _list_keys(request)
         for name in (None, *keys):
             if is_troubled:
-                add(name, wait, keys)
+                start_or_extend(name, wait, keys)
             elif name in ongoing and not ongoing[name].keys.isdisjoint(keys):
                 served = ongoing.pop(name)
                 served.end = min(served.end, wait.end)
-                # A success says nothing about a request that began after it.
-                latest, its_keys = served.latest
+                # A success says nothing about a request that began after it, so that one starts a new stall.
+                latest, latest_keys = served.latest
                 if request.wait.start < latest.start and wait.end < latest.end:
-                    add(name, Span(wait.end, latest.end), its_keys)
+                    start_or_extend(name, Span(wait.end, latest.end), latest_keys)
     return stalls
 
 

@@ -52,45 +52,35 @@ class Evidence(NamedTuple):
 
 
 def measure_service(history: History, evidence: Evidence) -> Impact:
-    """Return the outages and the latencies."""
+    """Return the outages and the latencies of the whole run, and of each of its faults."""
     span = evidence.span
     faults = list_faults(history, span.end)
     heals = sorted(fault.heal for fault in faults if fault.heal is not None)
-    found: dict[str, list[Gap]] = {}
-    for name, backlog in evidence.backlogs.items():
-        found.setdefault("output" if backlog.is_output else name, []).extend(find_gaps(backlog))
-    gaps = {name: _Gaps([*own, *evidence.stalls.get(name, ())], faults) for name, own in found.items()}
-    own_faults = _find_own_faults(history) if found.get("output") else Spans()
-    reaches = Spans((start - MIN_OUTAGE, end + SETTLING) for _, (start, end), _ in faults)
-    provoked = {name: [g for g in each.all if _begins_in(g, reaches)] for name, each in gaps.items()}
-    stalls = (gap.proven or gap.possible for each in provoked.values() for gap in each)
-    others = {name: [g for g in each.all if not _begins_in(g, reaches)] for name, each in gaps.items()}
-    disturbed = Spans((start, end + SETTLING) for start, end in (*(each.span for each in faults), *stalls))
-    latencies = tuple(filter(None, (each.measure_outside(disturbed, span) for each in evidence.samples)))
+    gaps = _collect_gaps(evidence, faults)
+    provoked, unprovoked = _split_by_cause(gaps, faults)
+
+    # The latency of the run is that of a healthy cluster: outside the faults and the gaps that they caused.
+    disturbances = [fault.span for fault in faults]
+    disturbances += [gap.proven or gap.possible for gap in chain.from_iterable(provoked.values())]
+    disturbed = Spans((start, end + SETTLING) for start, end in disturbances)
+    latencies = tuple(filter(None, (work.measure_outside(disturbed, span) for work in evidence.samples)))
     unmeasured = dict(evidence.unmeasured)
     if not latencies:
         unmeasured["latencies"] = f"no operation was tried {MIN_SAMPLES} times outside faults"
 
-    def measure_run(kind: str, *others: str) -> Outage | None:
-        if kind in unmeasured:
-            return None
-        outage = summarize([gap for name in (kind, *others) if name in gaps for gap in gaps[name].all], heals)
-        wait = evidence.longest_waits.get(kind)
-        if wait is None:
-            return outage
-        return replace(
-            outage, longest_wait_s=to_seconds(wait.low), longest_wait_at_most_s=to_seconds(wait.high)
-        )
-
+    # Each fault gets a row. The workload's own crashes and stalls can explain only a gap in its output.
+    has_output_gaps = "output" in gaps and gaps["output"].all
+    own_faults = _find_own_faults(history) if has_output_gaps else Spans()
     rows = _identify((_measure_fault(fault, gaps, evidence.samples, own_faults) for fault in faults), history)
     waits = _find_longest_waits(evidence.requests, faults, history.end_ns)
+
     return Impact(
         start_s=to_seconds(span.start),
         end_s=to_seconds(span.end),
         faults=tuple(replace(row, longest_wait=wait) for row, wait in zip(rows, waits, strict=True)),
-        writes=measure_run("writes"),
-        reads=measure_run("reads", "output"),
-        unprovoked=tuple(_list_unprovoked(others, provoked, own_faults)),
+        writes=_measure_run("writes", evidence, gaps, heals),
+        reads=_measure_run("reads", evidence, gaps, heals),
+        unprovoked=tuple(_list_unprovoked(unprovoked, provoked, own_faults)),
         own_crashes=sum(map(_has_crashed, history.operations)),
         own_stalls=sum(map(_has_stalled, history.operations)),
         latencies=latencies,
@@ -99,13 +89,16 @@ def measure_service(history: History, evidence: Evidence) -> Impact:
 
 
 def list_faults(history: History, end: int) -> list[Fault]:
-    """Return the faults that took effect before `end`."""
+    """Return the faults that took effect before `end`, each with its duration and its heal."""
     if history.faults and not history.injected_faults:
         # The events of another tool do not say which of them heal.
         return [Fault("faults", Span(history.faults[0].time, history.faults[-1].time))]
+
+    # A fault that was never undone lasts until `end`, but a change of the cluster is over once it is made.
     intervals = [fault for fault in find_fault_intervals(history) if fault.earliest_start < end]
     ends = [f.end or (f.start if f.fault_kind_definition.changes_cluster else end) for f in intervals]
     active = Spans((fault.earliest_start, ended) for fault, ended in zip(intervals, ends, strict=True))
+
     faults = []
     for fault, ended in zip(intervals, ends, strict=True):
         heal = None
@@ -148,31 +141,31 @@ def sample_requests(requests: Iterable[Request]) -> list[Samples]:
     kinds: dict[str, dict[str, list[Wait]]] = {WRITE: {}, READ: {}}
     for name, kind, wait, _ in requests:
         kinds[kind].setdefault(name, []).append(wait)
-    ranked = (sorted(each.items(), key=lambda item: -len(item[1])) for each in kinds.values())
+    ranked = (sorted(by_name.items(), key=lambda item: -len(item[1])) for by_name in kinds.values())
     return [Samples(*item) for item in chain.from_iterable(zip_longest(*ranked)) if item]
 
 
 def omit_start_up(backlog: Backlog, first_fault: int) -> Backlog:
-    """Let no input wait while the consumers start: until their first result, and one more pause.
+    """Return the backlog without the time for which inputs waited while the consumers started.
 
-    The start-up ends with the first fault or after `MAX_START_UP` at the latest, and is an outage if it lasts
-    throughout the run.
+    The start-up lasts until their first result, and one more pause. It ends with the first fault or after
+    `MAX_START_UP` at the latest, and is an outage if it lasts throughout the run.
     """
-    firsts: dict[str, int] = {}
+    first_results: dict[str, int] = {}
     for wait in backlog.waits:
         if wait.done is not None and wait.done < backlog.span.end:
-            firsts[wait.unit] = min(wait.done, firsts.get(wait.unit, wait.done))
-    if not firsts:
+            first_results[wait.unit] = min(wait.done, first_results.get(wait.unit, wait.done))
+    if not first_results:
         return backlog
-    pause = max((end - start for start, end in backlog.pauses if end < backlog.span.end), default=0)
+
+    longest_pause = max((end - start for start, end in backlog.pauses if end < backlog.span.end), default=0)
     deadline = min(wait.start for wait in backlog.waits) + MAX_START_UP
-    ready = min(first_fault, min(deadline, *firsts.values()) + pause)
-    waits = [
-        replace(wait, start=start)
-        if wait.start < (start := min(ready, firsts.get(wait.unit, ready)))
-        else wait
-        for wait in backlog.waits
-    ]
+    ready = min(first_fault, min(deadline, *first_results.values()) + longest_pause)
+
+    waits = []
+    for wait in backlog.waits:
+        unit_ready = min(ready, first_results.get(wait.unit, ready))
+        waits.append(replace(wait, start=unit_ready) if wait.start < unit_ready else wait)
     return backlog._replace(waits=waits)
 
 
@@ -215,6 +208,26 @@ class _Gaps:
         return first < bisect_right(self._onsets, _get_start(gap))
 
 
+def _collect_gaps(evidence: Evidence, faults: Sequence[Fault]) -> dict[str, _Gaps]:
+    """Return the gaps of `writes`, `reads` and `output`, as far as the run has such work."""
+    found: dict[str, list[Gap]] = {}
+    for name, backlog in evidence.backlogs.items():
+        found.setdefault("output" if backlog.is_output else name, []).extend(find_gaps(backlog))
+    return {name: _Gaps([*gaps, *evidence.stalls.get(name, ())], faults) for name, gaps in found.items()}
+
+
+def _split_by_cause(
+    gaps: Mapping[str, _Gaps], faults: Sequence[Fault]
+) -> tuple[dict[str, list[Gap]], dict[str, list[Gap]]]:
+    """Return the gaps that began during a fault or close to one, and the others."""
+    near_faults = Spans((fault.span.start - MIN_OUTAGE, fault.span.end + SETTLING) for fault in faults)
+    provoked, unprovoked = {}, {}
+    for name, of_kind in gaps.items():
+        provoked[name] = [gap for gap in of_kind.all if _begins_in(gap, near_faults)]
+        unprovoked[name] = [gap for gap in of_kind.all if not _begins_in(gap, near_faults)]
+    return provoked, unprovoked
+
+
 def _begins_in(gap: Gap, spans: Spans) -> bool:
     return spans.overlaps(gap.possible.start, _get_start(gap))
 
@@ -223,19 +236,32 @@ def _get_start(gap: Gap) -> int:
     return (gap.proven or gap.possible).start
 
 
+def _measure_run(
+    kind: str, evidence: Evidence, gaps: Mapping[str, _Gaps], heals: Sequence[Heal]
+) -> Outage | None:
+    """Return the outage of the run's `writes` or `reads`. A stopped output counts as an outage of reads."""
+    if kind in evidence.unmeasured:
+        return None
+    names = ("reads", "output") if kind == "reads" else (kind,)
+    outage = summarize([gap for name in names if name in gaps for gap in gaps[name].all], heals)
+    wait = evidence.longest_waits.get(kind)
+    if wait is None:
+        return outage
+    return replace(outage, longest_wait_s=to_seconds(wait.low), longest_wait_at_most_s=to_seconds(wait.high))
+
+
 def _measure_fault(
     fault: Fault, gaps: Mapping[str, _Gaps], samples: Iterable[Samples], own_faults: Spans
 ) -> FaultSpan:
-    row = _describe(fault.span, fault.label, {name: each.measure_fault(fault) for name, each in gaps.items()})
-    stalls = (
-        (Span(int(p.start_s * SECOND), int(p.end_s * SECOND)) for p in row.output.periods)
-        if row.output
-        else ()
-    )
+    """Return the row of one fault, with its outages and latencies."""
+    outages = {name: of_kind.measure_fault(fault) for name, of_kind in gaps.items()}
+    row = _describe(fault.span, fault.label, outages)
+    periods = row.output.periods if row.output else ()
+    output_stops = [Span(int(period.start_s * SECOND), int(period.end_s * SECOND)) for period in periods]
     return replace(
         row,
-        latencies=tuple(filter(None, (each.measure_during(fault.span) for each in samples))),
-        has_own_faults=any(own_faults.overlaps(start - SETTLING, end) for start, end in stalls),
+        latencies=tuple(filter(None, (work.measure_during(fault.span) for work in samples))),
+        has_own_faults=any(own_faults.overlaps(start - SETTLING, end) for start, end in output_stops),
     )
 
 
@@ -262,29 +288,32 @@ def _find_longest_waits(
 
 
 def _list_unprovoked(
-    gaps: Mapping[str, Sequence[Gap]], provoked: Mapping[str, Sequence[Gap]], own_faults: Spans
+    unprovoked: Mapping[str, Sequence[Gap]], provoked: Mapping[str, Sequence[Gap]], own_faults: Spans
 ) -> Iterator[FaultSpan]:
-    """Yield a row for each time of outages that began without a fault."""
+    """Yield a row for each period of outages that began without an injected fault, unless the rows of the
+    faults already show it. Both mappings have the gaps of each kind of work.
+    """
     shown = {
-        name: Spans((gap.proven.start, gap.proven.end + SETTLING) for gap in each if gap.proven)
-        for name, each in provoked.items()
+        name: Spans((gap.proven.start, gap.proven.end + SETTLING) for gap in gaps if gap.proven)
+        for name, gaps in provoked.items()
     }
-    spans = Spans(gap.proven for each in gaps.values() for gap in each if gap.proven)
-    rows: list[dict[str, list[Gap]]] = [{name: [] for name in gaps} for _ in spans]
-    for name, each in gaps.items():
-        for gap in each:
+
+    # Outages that overlap share a row, whatever their kind of work.
+    periods = Spans(gap.proven for gaps in unprovoked.values() for gap in gaps if gap.proven)
+    rows: list[dict[str, list[Gap]]] = [{name: [] for name in unprovoked} for _ in periods]
+    for name, gaps in unprovoked.items():
+        for gap in gaps:
             if gap.proven:
-                rows[spans.count_ended(gap.proven.start)][name].append(gap)
-    for span, row in zip(spans, rows, strict=True):
+                rows[periods.count_ended(gap.proven.start)][name].append(gap)
+
+    for period, row in zip(periods, rows, strict=True):
         # The workload's own faults cannot stop the probes.
         has_stopped_probes = bool(row.get("writes") or row.get("reads"))
-        is_own = not has_stopped_probes and own_faults.overlaps(span.start - SETTLING, span.end)
+        is_own = not has_stopped_probes and own_faults.overlaps(period.start - SETTLING, period.end)
         # A fault's outage can spread to further partitions, as when a whole group joins a rebalance.
-        rests = (
-            Spans(g.proven for g in each if g.proven).subtract(shown[name]) for name, each in row.items()
-        )
-        if is_own or any(rests):
-            yield _describe(span, OWN_FAULT if is_own else "", {name: summarize(row[name]) for name in row})
+        is_new = any(Spans(g.proven for g in row[name] if g.proven).subtract(shown[name]) for name in row)
+        if is_own or is_new:
+            yield _describe(period, OWN_FAULT if is_own else "", {name: summarize(row[name]) for name in row})
 
 
 def _describe(span: Span, label: str, outages: Mapping[str, Outage]) -> FaultSpan:
@@ -310,9 +339,10 @@ def _has_stalled(operation: Operation) -> bool:
 
 
 def _find_own_faults(history: History) -> Spans:
+    """Return the times in which the workload itself crashed, stalled, held or removed a client."""
     return Spans(
-        (each.start, each.end or history.end_ns)
-        for each in history.operations
-        if each.invoke.extra.get("plan") not in (*PLAIN_PLANS, "abort", "drain")
-        or "hold_ms" in each.invoke.extra
+        (operation.start, operation.end or history.end_ns)
+        for operation in history.operations
+        if operation.invoke.extra.get("plan") not in (*PLAIN_PLANS, "abort", "drain")
+        or "hold_ms" in operation.invoke.extra
     )
