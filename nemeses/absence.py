@@ -81,10 +81,11 @@ class Absence(Nemesis):
         aim = Aim(topology, rng, config)
         start_ms, end_ms = allowed_time_range(time_limit_ms)
         start_ms += rng.randint(0, 500)
+
+        # Choose as many absences as fit. A shortened one would not give the system time to forget anything.
         turns = _take_turns(_select_expiries(topology, config), seed, config)
         chosen = [next(turns)]
         used_ms = start_ms + _measure_episode_ms(aim, chosen[0])
-        # A shorter episode would not give the system time to forget anything.
         if used_ms > time_limit_ms:
             raise UserError(_explain_short_run(chosen[0], used_ms))
         for limits in turns:
@@ -92,12 +93,15 @@ class Absence(Nemesis):
                 break
             chosen.append(limits)
             used_ms += needed_ms
-        # The longer the others work without the party, the more there is to forget.
+
+        # Stretch them over the spare time. The longer the others work alone, the more there is to forget.
         spare_ms = 0 if _has_fixed_length(config) else max(0, end_ms - used_ms)
         stretch = 1 + spare_ms / max(1, sum(limits.notice_ms for limits in chosen))
+
         faults: list[Fault] = []
         for limits in chosen:
             episode = _build_episode(aim, limits._replace(stretch=stretch))
+            # A replica leaves by a kill, and only once any earlier one has caught up.
             if episode[0].kind == "kill" and any(fault.kind == "kill" for fault in faults):
                 episode[0] = _wait_until_healthy(episode[0])
             faults += [shift_fault(f, start_ms) for f in episode]
@@ -114,11 +118,11 @@ class _Limits(NamedTuple):
 
     @property
     def notice_ms(self) -> int:
-        return int(self.stretch * max(each.notice_ms for each in self.observed))
+        return int(self.stretch * max(expiry.notice_ms for expiry in self.observed))
 
     @property
     def check_ms(self) -> int:
-        return int(max(each.check_ms for each in self.observed))
+        return int(max(expiry.check_ms for expiry in self.observed))
 
 
 def _select_expiries(topology: Topology, config: Mapping[str, Any]) -> list[Expiry]:
@@ -132,13 +136,15 @@ def _select_expiries(topology: Topology, config: Mapping[str, Any]) -> list[Expi
             "--nemesis absence: the system declares nothing that expires with this workload and these "
             "settings: use another nemesis, or a schedule with the fault advance-time"
         )
-    known = dict.fromkeys(each.setting for each in topology.expiries)
+
+    known = dict.fromkeys(expiry.setting for expiry in topology.expiries)
     if setting and setting not in known:
         raise make_unknown_name_error(f"{SETTING.name} for this workload", setting, known)
-    named = [each for each in topology.expiries if setting in ("", each.setting)]
-    selected = [each for each in named if party in (PARTY.default, each.party)]
+    named = [expiry for expiry in topology.expiries if setting in ("", expiry.setting)]
+
+    selected = [expiry for expiry in named if party in (PARTY.default, expiry.party)]
     if not selected:
-        parties = " or ".join(dict.fromkeys(each.party for each in named))
+        parties = " or ".join(dict.fromkeys(expiry.party for expiry in named))
         raise UserError(
             f"{PARTY.name}={party}: {setting or 'this test'} has no limit for that party: use {parties}"
         )
@@ -174,30 +180,34 @@ def _wait_until_healthy(departure: Fault) -> Fault:
 
 
 def _build_episode(aim: Aim, limits: _Limits) -> list[Fault]:
+    """Return the faults of one absence: a party leaves, the producers pause, and the wall clocks advance."""
     expiry = limits.tested
     wait_ms = CHECKS * limits.check_ms
-    delays = 1 if expiry.delay_ms else 0
+    # If the system starts its timer only after a delay, the clocks advance twice: past the delay, and on.
+    advances = 2 if expiry.delay_ms else 1
     advance_at_ms = limits.notice_ms + DRAIN_MS
-    resume_at_ms = advance_at_ms + (1 + delays) * wait_ms
+    resume_at_ms = advance_at_ms + advances * wait_ms
     back_at_ms = resume_at_ms + (0 if expiry.party == "producer" else wait_ms)
+
     faults = [_draw_departure(aim, expiry, back_at_ms)]
     total_ms = _compute_advance_ms(aim, expiry, back_at_ms)
     if not total_ms:
         return faults
+
+    # A segment that is still being written would stay young, so the producers pause while time passes.
     if expiry.party != "producer" and (producers := aim.topology.parties.get("producer")):
         pause_ms = resume_at_ms - limits.notice_ms
         faults.append(_send_away(producers, "producer", at_ms=limits.notice_ms, duration_ms=pause_ms))
+
     first_ms = round(total_ms * expiry.delay_ms / (expiry.after_ms or 1))
-    for step, by_ms in enumerate((first_ms, total_ms - first_ms) if delays else (total_ms,)):
+    for step, by_ms in enumerate((first_ms, total_ms - first_ms) if advances == 2 else (total_ms,)):
         at_ms = advance_at_ms + step * wait_ms
         if by_ms:
             params = {"by_ms": by_ms}
             faults.append(
                 Fault(at_ms=at_ms, kind=ADVANCE_TIME, selector="all", duration_ms=wait_ms, params=params)
             )
-    if aim.config.get("overtime.ms"):
-        return _wait_for_work(faults)
-    return faults
+    return _wait_for_work(faults) if aim.config.get("overtime.ms") else faults
 
 
 def _wait_for_work(faults: list[Fault]) -> list[Fault]:
@@ -214,6 +224,8 @@ def _wait_for_work(faults: list[Fault]) -> list[Fault]:
     )
     if not any(step.kind == AWAY for step in steps):
         return [departure, *steps]
+
+    # The producers pause only after enough writes, and the party returns only after more of them.
     writes = expect("writes", WRITES)
     return [
         msgspec.structs.replace(departure, end_when=expect("writes", WRITES_AFTER)),
@@ -222,22 +234,28 @@ def _wait_for_work(faults: list[Fault]) -> list[Fault]:
 
 
 def _compute_advance_ms(aim: Aim, expiry: Expiry, lasts_ms: int) -> int:
-    """Return by how much the clocks advance during an absence that takes `lasts_ms` of the run."""
+    """Return by how much the clocks advance during an absence that takes `lasts_ms` of the run.
+
+    The absence slightly exceeds the limit, unless the user has set its length or keeps it within the limit.
+    """
     if length_ms := aim.config.get(LENGTH.name):
         return _subtract_run_time(length_ms, lasts_ms, f"{LENGTH.name}={length_ms}")
-    if expiry.after_ms is None:
+    if expiry.after_ms is None:  # The limit is a size.
         return 0
+
     # Time also passes for a consumer that happens to lag, so another party should not exceed their limits.
-    shared = [each for each in aim.topology.expiries if each.party == "consumer" != expiry.party]
+    shared = [e for e in aim.topology.expiries if e.party == "consumer" and expiry.party != "consumer"]
     if aim.config.get(WITHIN.name):
         first_ms, setting = min((e.after_ms, e.setting) for e in (expiry, *shared) if e.after_ms is not None)
         option = f"{WITHIN.name}: {setting} allows only {format_duration(first_ms)}"
         return _subtract_run_time(first_ms * (1 - MARGIN), lasts_ms, option)
+
     # The system's timer may start as late as the advance, so the time before that does not count.
     advance_ms = min(expiry.after_ms * (1 + MARGIN) + 1, LONGEST_MS)
-    for each in shared if not expiry.consequence else ():
-        if each.after_ms is not None:
-            advance_ms = min(advance_ms, max(0, each.after_ms * (1 - MARGIN) - lasts_ms))
+    if not expiry.consequence:  # A harmless limit is not worth exceeding those of the consumers.
+        for limit in shared:
+            if limit.after_ms is not None:
+                advance_ms = min(advance_ms, max(0, limit.after_ms * (1 - MARGIN) - lasts_ms))
     return int(advance_ms)
 
 

@@ -102,6 +102,12 @@ class Aim(NamedTuple):
     def any_client_selector(self) -> str:
         return f"one-of({self.all_clients_selector})"
 
+    def get_client_weight(self, weight: int, *, for_app: int) -> int:
+        """Return the weight of the clients among a fault's possible targets, which is 0 if there are none."""
+        if self.has_application_under_test:
+            return for_app
+        return weight if self.has_clients else 0
+
     def draw_random_app_downtime_ms(self) -> int:
         """Return a random outage duration for an application instance. It is long enough for the
         instance's 10-second session to expire and for another instance to take over.
@@ -116,12 +122,10 @@ class Aim(NamedTuple):
         output, a batch is partly processed; after a commit, all of it may be pending. The trigger waits 3
         seconds, because inputs arrive once per second and a rebalance may delay them.
         """
-        moments = [(1, each) for each in self.topology.steps if each.startswith(APP_STEP_PREFIX)]
-        return (
-            {"step": step or choose_weighted_random_value(self.rng, moments), "wait_ms": 3_000}
-            if moments
-            else {}
-        )
+        app_steps = [(1, name) for name in self.topology.steps if name.startswith(APP_STEP_PREFIX)]
+        if not app_steps:
+            return {}
+        return {"step": step or choose_weighted_random_value(self.rng, app_steps), "wait_ms": 3_000}
 
     def choose_app_step_that_triggers_pause(self) -> dict[str, Any]:
         """Return fault parameters that delay a pause until the application under test reaches the step that

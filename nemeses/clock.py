@@ -69,6 +69,7 @@ def _draw_scatter(aim: Aim) -> Fault:
 
 
 def _draw_clock_skew_fault(aim: Aim) -> Fault:
+    """Return a fault that makes the wall clock of a random target jump, drift or strobe."""
     target = choose_weighted_random_value(
         aim.rng,
         (

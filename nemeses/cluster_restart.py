@@ -47,9 +47,13 @@ def _draw_episode(aim: Aim) -> list[Fault]:
 
 
 def _draw_restarts(aim: Aim, at_ms: int) -> list[Fault]:
+    """Return two or three crashes of the whole cluster, from `at_ms` on. After each, a majority restarts and
+    serves clients, while a different minority stays down.
+    """
     servers = [node.name for node in aim.topology.founders if node.role != PROGRAM]
     minorities = _draw_rotating_minorities(aim, aim.rng.randint(2, 3))
     outages_ms = [ALL_DOWN_MS.draw_random_value(aim.rng) for _ in minorities]
+
     faults: list[Fault] = []
     still_down: list[str] = []
     for minority, down_ms, next_down_ms in zip(minorities, outages_ms, [*outages_ms[1:], 0], strict=True):
@@ -58,9 +62,8 @@ def _draw_restarts(aim: Aim, at_ms: int) -> list[Fault]:
         # The minority returns together with the next majority, so it cannot catch up before that.
         for names, duration_ms in ((minority, round_ms + next_down_ms), (restarted, down_ms)):
             if names:
-                faults.append(
-                    Fault(at_ms=at_ms, kind="kill", selector="+".join(names), duration_ms=duration_ms)
-                )
+                selector = "+".join(names)
+                faults.append(Fault(at_ms=at_ms, kind="kill", selector=selector, duration_ms=duration_ms))
         at_ms, still_down = at_ms + round_ms, minority
     return faults
 

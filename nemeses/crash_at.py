@@ -42,7 +42,7 @@ def _draw_kill_then_crash(aim: Aim) -> list[Fault]:
     """Draw two faults: a node kill, and a crash that fires when a node reaches a protocol step. The kill
     is needed because many steps occur only during elections and recovery.
     """
-    first = choose_weighted_random_value(
+    victim = choose_weighted_random_value(
         aim.rng,
         (
             (2, aim.choose_selector_for_random_leader()),
@@ -50,7 +50,8 @@ def _draw_kill_then_crash(aim: Aim) -> list[Fault]:
             (2 if aim.active_controller_selector else 0, "controller"),
         ),
     )
-    faults = [Fault(at_ms=0, kind="kill", selector=first, duration_ms=_draw_random_node_downtime_ms(aim))]
+    faults = [Fault(at_ms=0, kind="kill", selector=victim, duration_ms=_draw_random_node_downtime_ms(aim))]
+
     if aim.topology.steps:
         armed_ms = aim.session_timeout_ms + aim.rng.randint(1_000, 5_000)
         # Sometimes arm only a minority, so that the first node to reach the step is not always the one that

@@ -33,7 +33,8 @@ class Datagrams(Nemesis):
 
 
 def _draw_datagram_fault(aim: Aim) -> Fault:
-    what = choose_weighted_random_value(
+    """Return a fault that loses, duplicates or reorders datagrams, or does all three, at random rates."""
+    effects = choose_weighted_random_value(
         aim.rng,
         (
             (2, ("loss",)),
@@ -47,5 +48,5 @@ def _draw_datagram_fault(aim: Aim) -> Fault:
         kind="datagrams",
         selector=choose_weighted_random_value(aim.rng, ((2, aim.any_data_node_selector), (2, "all"))),
         duration_ms=aim.draw_duration_ms(aim.session_timeout_ms),
-        params={name: aim.rng.choice(RATES) for name in what},
+        params={name: aim.rng.choice(RATES) for name in effects},
     )

@@ -28,17 +28,20 @@ class Dense(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
+        """Start random faults at random intervals, without waiting for the earlier ones to end."""
         # Not every backend can pause clients.
         actions = [
             action for action in list_actions(topology, self.needs, 0) if action.name != "pause client"
         ]
-        chosen, gap_ms = ActionSet(actions, {}, rng), rng.choice(MEAN_GAPS_MS)
+        mix = ActionSet(actions, {}, rng)
+        mean_gap_ms = rng.choice(MEAN_GAPS_MS)
+
         faults: list[Fault] = []
         allowed = allowed_time_range(time_limit_ms)
         at_ms = allowed.low
         while at_ms < allowed.high:
-            _, fault = chosen.choose_fault(at_ms)
+            _, fault = mix.choose_fault(at_ms)
             duration_ms = min(fault.duration_ms or 1, allowed.high - at_ms)
             faults.append(add_explicit_defaults(msgspec.structs.replace(fault, duration_ms=duration_ms)))
-            at_ms += MIN_GAP_MS + int(rng.expovariate(1 / gap_ms))
+            at_ms += MIN_GAP_MS + int(rng.expovariate(1 / mean_gap_ms))
         return Schedule(tuple(faults))

@@ -87,13 +87,14 @@ def _draw_fault_at_operation(aim: Aim, kind: str) -> list[Fault]:
     target = aim.rng.choice((aim.choose_selector_for_random_leader(), aim.any_data_node_selector))
     is_restarting = aim.rng.random() < 0.5
     healthy = Condition("healthy")
-    params = (draw_error_point if kind == "disk-error" else draw_crash_point)(
-        aim.rng, is_restarting=is_restarting
-    )
+    draw_point = draw_error_point if kind == "disk-error" else draw_crash_point
+    params = draw_point(aim.rng, is_restarting=is_restarting)
     if not is_restarting:
         return [
             Fault(at_ms=0, kind=kind, selector=target, duration_ms=3_000, params=params, start_when=healthy)
         ]
+
+    # Kill the node, and arm the fault just before it restarts, so that it meets the recovery's operations.
     down_ms = aim.rng.randint(500, aim.session_timeout_ms + 2_000)
     hit = Condition("triggered", timeout_ms=10_000, otherwise="continue")
     return [
@@ -125,6 +126,7 @@ def _draw_disk_full_fault(aim: Aim) -> Fault:
 
 
 def _draw_slow_disk_fault(aim: Aim) -> Fault:
+    """Return a fault that delays every fsync of a random target."""
     latency_ms = aim.rng.choice(LATENCIES_MS)
     target = choose_weighted_random_value(
         aim.rng,

@@ -60,8 +60,10 @@ def draw_promotion_trial(aim: Aim, time_limit_ms: int) -> list[Fault]:
     """
     limit_ms = wait_ms = int(aim.config.get(FAILOVER_TIMEOUT.name) or FAILOVER_TIMEOUT.default)
     if not aim.config.get("overtime.ms"):
+        # The run cannot be extended, so the wait for the writes must leave time for the rest of the trial.
         left_ms = time_limit_ms - allowed_time_range(time_limit_ms).low - AFTER_WAIT_MS
         wait_ms = max(0, min(limit_ms, left_ms))
+
     cut, kill, promote = _make_promotion(aim, alone_ms=1_000, noticed_ms=500, down_ms=3_000)
     return [
         cut,
@@ -97,11 +99,12 @@ def _draw_failover_faults(aim: Aim) -> list[Fault]:
     alone_ms = aim.rng.choice((0, aim.rng.randint(500, 1_500)))
     noticed_ms = aim.rng.randint(200, 800)
     down_ms = aim.rng.randint(3_000, 5_000)
-    if aim.config.get(FAILOVER_TRIAL.name, "off") != "off":
+    if aim.config.get(FAILOVER_TRIAL.name, "off") != "off":  # Only an adapter file has this setting.
         return _make_promotion(aim, alone_ms=alone_ms, noticed_ms=noticed_ms, down_ms=down_ms)
-    primary, standby = (
-        (f"leader({group})", f"one-of(followers({group}))") if group else (aim.any_data_node_selector,) * 2
-    )
+
+    primary = standby = aim.any_data_node_selector
+    if group:
+        primary, standby = f"leader({group})", f"one-of(followers({group}))"
     cut = make_network_partition_fault(primary, 0, alone_ms + noticed_ms + 500, shape="peers")
     return [
         *([cut] if alone_ms else ()),
@@ -111,8 +114,11 @@ def _draw_failover_faults(aim: Aim) -> list[Fault]:
 
 
 def _make_promotion(aim: Aim, *, alone_ms: int, noticed_ms: int, down_ms: int) -> list[Fault]:
-    """Return the faults of an adapter's failover. They start only in a healthy cluster, because a standby
-    that has not caught up would lose writes under any configuration.
+    """Return the faults of an adapter's failover: the primary is cut off for `alone_ms` and killed for
+    `down_ms`, and the best standby is promoted `noticed_ms` after the kill.
+
+    They start only in a healthy cluster, because a standby that has not caught up would lose writes under any
+    configuration.
     """
     group = aim.choose_random_topic_partition()
     primary, promoted_ms = f"leader({group})", alone_ms + noticed_ms

@@ -35,13 +35,15 @@ class Flaky(Nemesis):
 
 
 def _draw_flaky_link_fault(aim: Aim) -> Fault:
+    """Return a fault that drops packets, limits the bandwidth or does both, at a random target."""
     params: dict[str, Any] = {}
-    what = choose_weighted_random_value(aim.rng, ((3, "loss"), (1, "bandwidth"), (1, "both")))
-    if what != "bandwidth":
+    impairment = choose_weighted_random_value(aim.rng, ((3, "loss"), (1, "bandwidth"), (1, "both")))
+    if impairment != "bandwidth":
         params["loss"] = aim.rng.choice(LOSSES)
-    if what != "loss":
+    if impairment != "loss":
         params["bandwidth_kbps"] = aim.rng.choice(BANDWIDTHS_KBPS)
     params["direction"] = choose_weighted_random_value(aim.rng, ((4, "both"), (1, "in"), (1, "out")))
+
     target = choose_weighted_random_value(
         aim.rng,
         (
@@ -50,7 +52,7 @@ def _draw_flaky_link_fault(aim: Aim) -> Fault:
             (2, aim.choose_selector_for_random_coordinator()),
             (2 if aim.active_controller_selector else 0, "controller"),
             (2 if params.get("loss", 0) <= MAX_CLUSTER_WIDE_LOSS else 0, "all"),
-            (10 if aim.has_application_under_test else 1 if aim.has_clients else 0, aim.all_clients_selector),
+            (aim.get_client_weight(1, for_app=10), aim.all_clients_selector),
         ),
     )
     return Fault(

@@ -41,6 +41,7 @@ class Kill(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
+        """Fill the run with crashes. Every second one strikes the application under test, if there is one."""
         aim = Aim(topology, rng, config, time_limit_ms)
         script = aim.alternate_app_faults_with_other_faults(
             lambda: [_draw_app_kill_or_stop(aim)], lambda: _draw_random_process_kill_faults(aim)
@@ -74,26 +75,28 @@ def _draw_down_ms(aim: Aim) -> int:
 
 
 def _draw_random_process_kill_faults(aim: Aim) -> list[Fault]:
+    """Choose one of the variants of a crash that suit the cluster, and return its faults."""
     partition = aim.choose_random_topic_partition() if aim.has_multiple_data_nodes else None
     down_ms = _draw_down_ms(aim)
-    steps = [
-        step for step in STEPS if step in aim.topology.steps and aim.topology.subjects.get("coordinator")
-    ]
-    kind = choose_weighted_random_value(
+    has_coordinators = aim.topology.subjects.get("coordinator")
+    steps = [step for step in STEPS if has_coordinators and step in aim.topology.steps]
+
+    variant = choose_weighted_random_value(
         aim.rng,
         (
             (3, "leader"),
             (3, "coordinator"),
             (2 if aim.active_controller_selector else 0, "controller"),
             (2, "random"),
-            (20 if aim.has_application_under_test else 2 if aim.has_clients else 0, "client"),
+            (aim.get_client_weight(2, for_app=20), "client"),
             (6 if partition else 0, "leader-ahead"),
             (2 if aim.has_multiple_data_nodes else 0, "isr-at-once"),
             (2 if partition else 0, "isr-staggered"),
             (4 if steps else 0, "at-step"),
         ),
     )
-    match kind:
+
+    match variant:
         case "leader":
             return [_make_kill_fault(aim.choose_selector_for_random_leader(), down_ms)]
         case "coordinator":
@@ -102,12 +105,10 @@ def _draw_random_process_kill_faults(aim: Aim) -> list[Fault]:
             return [_make_kill_fault("controller", down_ms)]
         case "random":
             return [_make_kill_fault(aim.any_data_node_selector, down_ms)]
+        case "client" if aim.has_application_under_test:
+            return [_draw_app_kill_or_stop(aim)]
         case "client":
-            return [
-                _draw_app_kill_or_stop(aim)
-                if aim.has_application_under_test
-                else _make_kill_fault("one-of(clients)", 1)
-            ]
+            return [_make_kill_fault("one-of(clients)", 1)]
         case "isr-at-once":
             return [_make_kill_fault(aim.choose_selector_for_in_sync_replicas(), down_ms)]
         case "leader-ahead":

@@ -38,6 +38,7 @@ class LateMessages(Nemesis):
 
 
 def _draw_message_delay_fault(aim: Aim) -> Fault:
+    """Return a brief fault that delays a node's outgoing messages of one kind beyond its timeout."""
     latency_ms = aim.inter_node_request_timeout_ms * BEYOND_PERCENT.draw_random_value(aim.rng) // 100
     params: dict[str, Any] = {
         "latency_ms": latency_ms,
@@ -46,6 +47,7 @@ def _draw_message_delay_fault(aim: Aim) -> Fault:
     }
     if aim.message_kinds:
         params["kinds"] = [aim.rng.choice(aim.message_kinds)]
+
     target = choose_weighted_random_value(
         aim.rng,
         (

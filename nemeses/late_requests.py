@@ -45,10 +45,11 @@ class LateRequests(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
+        """Fill the run with faults that each strike the requests of one type."""
         aim = Aim(topology, rng, config)
-        [kind] = self.needs
+        [kind] = self.needs  # A subclass has another kind of fault.
         by_nodes = config.get(SENDER) == "node"
-        selector = "all" if by_nodes else f"{aim.role_name_of_data_nodes}s"
+        selector = "all" if by_nodes else aim.all_data_nodes_selector
         requests = str(config.get(SETTING, "EndTxn")).split(",")
 
         def draw_faults() -> list[Fault]:

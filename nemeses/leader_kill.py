@@ -29,20 +29,14 @@ class LeaderKill(Nemesis):
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
         aim = Aim(topology, rng, config)
+        # The leader stays down for longer than a failover takes, so that a successor is elected.
         failover_ms = aim.session_timeout_ms
+        downtimes = LogRange(OUTLAST_FACTOR * failover_ms, LONGEST_FACTOR * failover_ms)
 
         def draw_leader_kill() -> list[Fault]:
-            down_ms = LogRange(OUTLAST_FACTOR * failover_ms, LONGEST_FACTOR * failover_ms).draw_random_value(
-                rng
-            )
-            return [
-                Fault(
-                    at_ms=0,
-                    kind="kill",
-                    selector=aim.choose_selector_for_any_leader(),
-                    duration_ms=down_ms,
-                )
-            ]
+            down_ms = downtimes.draw_random_value(rng)
+            leader = aim.choose_selector_for_any_leader()
+            return [Fault(at_ms=0, kind="kill", selector=leader, duration_ms=down_ms)]
 
         return schedule_episodes(
             time_limit_ms, rng, draw_leader_kill, quiet_ms=aim.failover_gaps, redraw=True

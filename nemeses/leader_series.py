@@ -37,8 +37,10 @@ def draw_leader_series(aim: Aim) -> Iterator[list[Fault]]:
     A run has room for only a few, so no case is repeated until each has had its turn.
     """
     logs = [log for log in aim.topology.logs if log.purpose == DATA]
+    # Without a replicated log, random nodes fail in place of leaders.
     while not logs or not aim.has_multiple_data_nodes:
         yield _draw_leader_failures(aim, aim.any_data_node_selector, 0)
+
     has_quorum = bool(aim.active_controller_selector)
     is_possible = {
         "hidden-rejoin": has_quorum and ISR_CHANGED in aim.topology.steps,
@@ -47,17 +49,19 @@ def draw_leader_series(aim: Aim) -> Iterator[list[Fault]]:
     while True:
         cases = [case for case in CASE_WEIGHTS if is_possible.get(case, True)]
         while cases:
-            case = choose_weighted_random_value(aim.rng, ((CASE_WEIGHTS[each], each) for each in cases))
+            case = choose_weighted_random_value(aim.rng, ((CASE_WEIGHTS[name], name) for name in cases))
             cases.remove(case)
             yield _draw_case(aim, aim.rng.choice(logs), case)
 
 
 def _draw_case(aim: Aim, log: ReplicatedLog, case: str) -> list[Fault]:
+    """Return the failures of a log's leaders, and the partitions of `case` that accompany them."""
     first_ms = aim.rng.randint(500, 3_000)
     if case not in ("lag", "none"):  # The cluster must react to the other cases before its leader fails.
         first_ms += aim.max_allowed_replica_lag_ms
-    falls = _draw_leader_failures(aim, log.leader, first_ms)
-    over_ms = falls[-1].at_ms + ELECTION_MS.draw_random_value(aim.rng)
+    failures = _draw_leader_failures(aim, log.leader, first_ms)
+    over_ms = failures[-1].at_ms + ELECTION_MS.draw_random_value(aim.rng)
+
     match case:
         case "lag":
             cuts = [make_network_partition_fault(f"one-of({log.followers})", 0, over_ms, to=log.followers)]
@@ -69,7 +73,7 @@ def _draw_case(aim: Aim, log: ReplicatedLog, case: str) -> list[Fault]:
             cuts = _draw_split_brain(aim, over_ms)
         case _:
             cuts = []
-    return sorted([*cuts, *falls], key=lambda fault: fault.at_ms)
+    return sorted([*cuts, *failures], key=lambda fault: fault.at_ms)
 
 
 def _draw_leader_failures(aim: Aim, leader: str, first_ms: int) -> list[Fault]:
@@ -81,6 +85,7 @@ def _draw_leader_failures(aim: Aim, leader: str, first_ms: int) -> list[Fault]:
     for _ in range(aim.rng.choice((1, 1, 2))):
         starts_ms.append(starts_ms[-1] + aim.session_timeout_ms + ELECTION_MS.draw_random_value(aim.rng))
     end_ms = starts_ms[-1] + aim.session_timeout_ms + ELECTION_MS.high
+
     return [
         Fault(
             at_ms=at_ms,

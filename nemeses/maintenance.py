@@ -57,13 +57,7 @@ class HandOver(Nemesis):
         aim = Aim(topology, rng, config)
 
         def draw_leadership_transfer() -> list[Fault]:
-            return [
-                Fault(
-                    at_ms=0,
-                    kind="hand-over",
-                    selector=aim.choose_selector_for_random_leader(),
-                    duration_ms=1_000,
-                )
-            ]
+            leader = aim.choose_selector_for_random_leader()
+            return [Fault(at_ms=0, kind="hand-over", selector=leader, duration_ms=1_000)]
 
         return schedule_episodes(time_limit_ms, rng, draw_leadership_transfer, quiet_ms=Range(500, 3_000))

@@ -35,16 +35,17 @@ class Membership(Nemesis):
 
 
 def _draw_membership_change(aim: Aim) -> Fault:
-    spares = any(node.spare for node in aim.topology.nodes)
+    """Return a fault that adds, removes or replaces a node, as far as the cluster's size allows."""
+    has_spares = any(node.spare for node in aim.topology.nodes)
     members = [node for node in aim.topology.founders if node.role == aim.role_name_of_data_nodes]
     kind = choose_weighted_random_value(
         aim.rng,
         (
-            (3 if spares else 0, "join"),
+            (3 if has_spares else 0, "join"),
             (2 if len(members) > aim.replication_factor else 0, "leave"),
-            (2 if spares else 0, "replace"),
+            (2 if has_spares else 0, "replace"),
             # No node can be spared, so the system must reject the request.
-            (0 if spares or len(members) > aim.replication_factor else 1, "leave"),
+            (0 if has_spares or len(members) > aim.replication_factor else 1, "leave"),
         ),
     )
     return Fault(

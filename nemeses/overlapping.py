@@ -38,18 +38,16 @@ class Overlapping(Nemesis):
 
 
 def _draw_overlapping_kills(aim: Aim) -> list[Fault]:
+    """Return kills of two or three data nodes, each while the previous one is down or has just restarted."""
     nodes = [node.name for node in aim.topology.with_role(aim.role_name_of_data_nodes) if not node.spare]
-    order = aim.rng.sample(nodes, min(len(nodes), aim.rng.choice((2, 3, 3))))
-    falls: list[Fault] = []
+    victims = aim.rng.sample(nodes, min(len(nodes), aim.rng.choice((2, 3, 3))))
+
+    kills: list[Fault] = []
     at_ms = 0
-    for node in order:
+    for node in victims:
         down_ms = aim.session_timeout_ms * aim.rng.choice((20, 60, 130)) // 100 + aim.rng.randint(0, 1_000)
-        falls.append(Fault(at_ms=at_ms, kind="kill", selector=node, duration_ms=down_ms))
-        at_ms += choose_weighted_random_value(
-            aim.rng,
-            (
-                (2, down_ms + AFTER_THE_RETURN_MS.draw_random_value(aim.rng)),
-                (1, aim.rng.randint(50, down_ms)),
-            ),
-        )
-    return falls
+        kills.append(Fault(at_ms=at_ms, kind="kill", selector=node, duration_ms=down_ms))
+        after_restart_ms = down_ms + AFTER_THE_RETURN_MS.draw_random_value(aim.rng)
+        while_down_ms = aim.rng.randint(50, down_ms)
+        at_ms += choose_weighted_random_value(aim.rng, ((2, after_restart_ms), (1, while_down_ms)))
+    return kills

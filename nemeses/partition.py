@@ -12,7 +12,6 @@ from __future__ import annotations
 import itertools
 import random
 from collections.abc import Callable, Iterator, Mapping
-from functools import partial
 from typing import Any
 
 import msgspec
@@ -57,41 +56,60 @@ class Partition(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
+        """Fill the run with one partition after another, each with a random shape, target and duration."""
         aim = Aim(topology, rng, config, time_limit_ms)
-        shapes = _iter_network_partition_builders(aim)
-        script: Script = (
-            (lambda: [_cut_existing_cluster(aim)])
-            if aim.is_externally_managed_cluster
-            else aim.alternate_app_faults_with_other_faults(
-                lambda: [_isolate_app_instance(aim)], lambda: [next(shapes)(aim)]
-            )
-        )
-        opening = [draw_flapping_split(aim)] if config.get(FLAPPING.name) and suits_flapping(aim) else []
-        if promotes := needs_promotion(aim) and config.get(FAILOVER.name, True):
-            opening = [draw_promotion_trial(aim, time_limit_ms)]
-        draw = partial(
-            schedule_episodes,
-            time_limit_ms,
-            rng,
-            lambda: opening.pop() if opening else script(),
-            quiet_ms=Range(3_000, 6_000) if aim.has_application_under_test else aim.timeouts.gaps,
-            redraw=not aim.has_application_under_test,
-            first_whole=aim.has_application_under_test,
-        )
-        is_promised = config.get(FAILOVER_REQUIRED.name) and config.get(FAILOVER_TRIAL.name) == "wait"
-        is_forced = config.get(FAILOVER.name, is_promised)
-        needs_failover = is_forced and aim.has_multiple_data_nodes and not opening
-        schedule = draw()
-        if promotes:
-            return wait_for_former_primary(schedule)
-        faults = schedule.faults
-        if config.get(FAILOVER_TIMEOUT.name):
-            # The first fault measures the failover. Only a leader that keeps its clients has writes to lose.
-            faults = tuple(fault for fault in faults[:1] if not fault.params.get("clients"))
-        if needs_failover and not any(_forces_failover(aim, fault) for fault in faults):
-            opening.append([_isolate_from_nodes(aim)])
-            return draw()
+        script = _make_script(aim)
+
+        # A cluster without leaders begins with a split that comes and goes.
+        opening = draw_flapping_split(aim) if config.get(FLAPPING.name) and suits_flapping(aim) else []
+
+        # If no standby takes over by itself, the run begins with the promotion of one.
+        if needs_promotion(aim) and config.get(FAILOVER.name, True):
+            opening = draw_promotion_trial(aim, time_limit_ms)
+            return wait_for_former_primary(_fill_run(aim, script, opening))
+
+        # If the run must test a failover and no random fault forces one, start again with a fault that does.
+        schedule = _fill_run(aim, script, opening)
+        if not opening and _lacks_required_failover(aim, schedule):
+            return _fill_run(aim, script, opening=[_isolate_from_nodes(aim)])
         return schedule
+
+
+def _make_script(aim: Aim) -> Script:
+    """Return a function that draws the next partition."""
+    if aim.is_externally_managed_cluster:
+        return lambda: [_cut_existing_cluster(aim)]
+    shapes = _iter_network_partition_builders(aim)
+    return aim.alternate_app_faults_with_other_faults(
+        lambda: [_isolate_app_instance(aim)], lambda: [next(shapes)(aim)]
+    )
+
+
+def _fill_run(aim: Aim, script: Script, opening: list[Fault]) -> Schedule:
+    """Schedule the faults of `opening`, if there are any, and then as many of the script's as fit."""
+    openings = [opening] if opening else []
+    has_app = aim.has_application_under_test
+    return schedule_episodes(
+        aim.time_limit_ms,
+        aim.rng,
+        lambda: openings.pop() if openings else script(),
+        quiet_ms=Range(3_000, 6_000) if has_app else aim.timeouts.gaps,
+        redraw=not has_app,
+        first_whole=has_app,
+    )
+
+
+def _lacks_required_failover(aim: Aim, schedule: Schedule) -> bool:
+    """Return True if the settings ask for a failover, and no fault of the schedule forces one."""
+    config = aim.config
+    is_required = config.get(FAILOVER_REQUIRED.name) and config.get(FAILOVER_TRIAL.name) == "wait"
+    if not (config.get(FAILOVER.name, is_required) and aim.has_multiple_data_nodes):
+        return False
+    faults = schedule.faults
+    if config.get(FAILOVER_TIMEOUT.name):
+        # The first fault measures the failover. Only a leader that keeps its clients has writes to lose.
+        faults = tuple(fault for fault in faults[:1] if not fault.params.get("clients"))
+    return not any(_forces_failover(aim, fault) for fault in faults)
 
 
 def _forces_failover(aim: Aim, fault: Fault) -> bool:
@@ -114,6 +132,8 @@ def _iter_network_partition_builders(aim: Aim) -> Iterator[Shape]:
         directed.append(_cut_off_service)
     aim.rng.shuffle(directed)
     turns = itertools.cycle(directed)
+
+    # One run in three begins with a random shape instead.
     if aim.rng.choice((False, False, True)):
         yield _choose_shape(aim)
     while True:
@@ -122,6 +142,7 @@ def _iter_network_partition_builders(aim: Aim) -> Iterator[Shape]:
 
 
 def _choose_shape(aim: Aim) -> Shape:
+    """Choose a function that builds a partition. Those that do not suit the cluster have the weight 0."""
     return choose_weighted_random_value(
         aim.rng,
         (
@@ -150,22 +171,21 @@ def _draw_network_partition_fault(
     step: str = "",
     timeout_ms: int = 0,
 ) -> Fault:
-    """Return a network partition of a random duration. `timeout_ms` is that of `Aim.draw_duration_ms`."""
-    # A single node has no peers to lose.
+    """Return a network partition of a random duration. `timeout_ms` is that of `Aim.draw_duration_ms`, and
+    the other keywords are the parameters of the fault kind. `how` is random by default.
+    """
+    duration_ms = aim.draw_duration_ms(timeout_ms)
+    # A single node has no peers to lose, so it is cut off from its clients.
     is_alone = bool(aim.config.get(AT_DATA.name)) and len(aim.topology.data_nodes) == 1
-    return Fault(
-        at_ms=0,
-        kind="partition",
-        selector=selector,
-        duration_ms=aim.draw_duration_ms(timeout_ms),
-        params={
-            "shape": shape,
-            "direction": direction,
-            "how": how or choose_weighted_random_value(aim.rng, HOW),
-            "clients": clients or (is_alone and not aim.has_application_under_test),
-        }
-        | ({"step": step} if step else {}),
-    )
+    params = {
+        "shape": shape,
+        "direction": direction,
+        "how": how or choose_weighted_random_value(aim.rng, HOW),
+        "clients": clients or (is_alone and not aim.has_application_under_test),
+    }
+    if step:
+        params["step"] = step
+    return Fault(at_ms=0, kind="partition", selector=selector, duration_ms=duration_ms, params=params)
 
 
 def _isolate_from_nodes(aim: Aim) -> Fault:
@@ -300,14 +320,13 @@ def _isolate_app_instance(aim: Aim) -> Fault:
     working after another has taken over. If its connections were rejected, the instance would notice and
     restart.
     """
-    direction, how = (
-        choose_weighted_random_value(aim.rng, ((2, "both"), (1, "in"))),
-        choose_weighted_random_value(aim.rng, ((2, "drop"), (1, "hold"))),
-    )
+    direction = choose_weighted_random_value(aim.rng, ((2, "both"), (1, "in")))
+    how = choose_weighted_random_value(aim.rng, ((2, "drop"), (1, "hold")))
     cut = _draw_network_partition_fault(aim, aim.any_client_selector, direction=direction, how=how)
+
     # An instance that can still reach its database keeps writing there after another one takes over.
-    reached = bool(aim.topology.with_role(RELAY)) and aim.rng.choice((True, False))
-    to = {"to": aim.all_data_nodes_selector} if reached else {}
+    keeps_database = bool(aim.topology.with_role(RELAY)) and aim.rng.choice((True, False))
+    to = {"to": aim.all_data_nodes_selector} if keeps_database else {}
     away_ms = aim.draw_random_app_downtime_ms() + (HEARTBEAT_MS if direction == "in" else 0)
     return msgspec.structs.replace(
         cut, duration_ms=away_ms, params=cut.params | to | aim.choose_app_step_that_triggers_fault()

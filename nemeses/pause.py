@@ -30,6 +30,7 @@ class Pause(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
+        """Fill the run with pauses. Every second one strikes the application under test, if there is one."""
         aim = Aim(topology, rng, config, time_limit_ms)
         script = aim.alternate_app_faults_with_other_faults(
             lambda: [_draw_app_pause(aim)], lambda: [_draw_node_pause(aim)]
@@ -52,7 +53,7 @@ def _draw_node_pause(aim: Aim) -> Fault:
             (3, aim.choose_selector_for_random_coordinator()),
             (2 if aim.active_controller_selector else 0, "controller"),
             (2, aim.any_data_node_selector),
-            (0 if aim.has_application_under_test else 2 if aim.has_clients else 0, aim.any_client_selector),
+            (aim.get_client_weight(2, for_app=0), aim.any_client_selector),
         ),
     )
     return Fault(at_ms=0, kind="pause", selector=target, duration_ms=aim.draw_duration_ms())

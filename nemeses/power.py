@@ -65,9 +65,10 @@ class PowerAll(Nemesis):
 
 
 def _draw_single_node_power_loss(aim: Aim) -> list[Fault]:
+    """Return a power loss at a leader, a random node, the controller or the last ISR member."""
     partition = aim.choose_random_topic_partition() if aim.has_multiple_data_nodes else None
     down_ms = aim.rng.randint(500, aim.session_timeout_ms + 3_000)
-    kind = choose_weighted_random_value(
+    victim = choose_weighted_random_value(
         aim.rng,
         (
             (3, "leader"),
@@ -76,7 +77,7 @@ def _draw_single_node_power_loss(aim: Aim) -> list[Fault]:
             (6 if partition else 0, "last-in-sync"),
         ),
     )
-    match kind:
+    match victim:
         case "leader":
             return [_draw_power_loss_fault(aim, aim.choose_selector_for_random_leader(), down_ms)]
         case "random":

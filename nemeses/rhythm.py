@@ -59,22 +59,25 @@ def schedule_episodes(
     faults: list[Fault] = []
     while True:
         start += rng.randint(0, min(500, time_limit_ms // 60))
-        left = end - start
-        if left < min(SHORTEST_EPISODE_MS, end // 2):
+        room_ms = end - start
+        if room_ms < min(SHORTEST_EPISODE_MS, end // 2):
             break
+
         episode = script()
         if redraw and faults:
-            others = (script() for _ in range(MAX_REDRAWS))
-            episode = next((each for each in chain([episode], others) if fits(each, left)), episode)
-        wanted = get_duration_of_fault_group_ms(episode)
+            candidates = chain([episode], (script() for _ in range(MAX_REDRAWS)))
+            episode = next((candidate for candidate in candidates if fits(candidate, room_ms)), episode)
+        wanted_ms = get_duration_of_fault_group_ms(episode)
         if first_whole and not faults:
-            left = max(left, min(wanted, time_limit_ms - start))
-        if faults and not fits(episode, left):
+            room_ms = max(room_ms, min(wanted_ms, time_limit_ms - start))
+        if faults and not fits(episode, room_ms):
             break
-        factor = min(1.0, left / wanted)
+
+        # Compress the episode if it is too long, and leave a quiet period after it.
+        factor = min(1.0, room_ms / wanted_ms)
         faults += [shift_fault(scale_fault(fault, factor, min_ms=1), start) for fault in episode]
         end -= estimate_waits_ms(episode)
-        start += min(wanted, left) + quiet_ms.draw_random_value(rng)
+        start += min(wanted_ms, room_ms) + quiet_ms.draw_random_value(rng)
     return Schedule(tuple(sorted(faults, key=lambda f: f.at_ms)))
 
 

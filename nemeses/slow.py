@@ -38,6 +38,7 @@ class Slow(Nemesis):
 
 
 def _draw_node_latency_fault(aim: Aim) -> Fault:
+    """Return a fault that adds latency and jitter to all links of a random target."""
     latency_ms = aim.rng.choice(LATENCIES_MS)
     target = choose_weighted_random_value(
         aim.rng,
@@ -86,6 +87,7 @@ class SlowMessages(Nemesis):
 
 
 def _draw_link_latency_fault(aim: Aim) -> Fault:
+    """Return a fault that adds latency and jitter to the links between one node and some other hosts."""
     target = choose_weighted_random_value(
         aim.rng,
         (
@@ -94,15 +96,16 @@ def _draw_link_latency_fault(aim: Aim) -> Fault:
             (1 if aim.active_controller_selector else 0, "controller"),
         ),
     )
-    other = choose_weighted_random_value(
+    other_end = choose_weighted_random_value(
         aim.rng,
         (
             (3 if aim.has_multiple_data_nodes else 0, aim.all_data_nodes_selector),
-            (10 if aim.has_application_under_test else 1 if aim.has_clients else 0, aim.all_clients_selector),
+            (aim.get_client_weight(1, for_app=10), aim.all_clients_selector),
             (1, "one-of(all)"),
             (3 if aim.topology.services else 0, "one-of(services)"),
         ),
     )
+
     latency_ms = aim.rng.choice(LATENCIES_MS)
     return Fault(
         at_ms=0,
@@ -112,28 +115,29 @@ def _draw_link_latency_fault(aim: Aim) -> Fault:
         params={
             "latency_ms": latency_ms,
             "jitter_ms": latency_ms // aim.rng.choice((4, 2, 1)),
-            "to": other,
+            "to": other_end,
             "direction": choose_weighted_random_value(aim.rng, ((2, "out"), (2, "in"), (1, "both"))),
         },
     )
 
 
 def _draw_message_latency_fault(aim: Aim) -> Fault:
+    """Return a fault that delays one or two kinds of messages, so that the other kinds overtake them."""
     latency_ms = aim.rng.choice(LATENCIES_MS)
     params: dict[str, Any] = {
         "latency_ms": latency_ms,
         "jitter_ms": latency_ms * aim.rng.choice((0, 1, 1)),
         "direction": choose_weighted_random_value(aim.rng, ((3, "out"), (1, "in"), (2, "both"))),
     }
-    known = aim.message_kinds
-    if known:
-        params["kinds"] = aim.rng.sample(known, aim.rng.choice((1, 1, min(2, len(known)))))
+    if kinds := aim.message_kinds:
+        count = aim.rng.choice((1, 1, min(2, len(kinds))))
+        params["kinds"] = aim.rng.sample(kinds, count)
+
+    # Half of the faults affect only the links to some of the data nodes.
     if aim.has_multiple_data_nodes and aim.rng.choice((True, False)):
-        params["to"] = (
-            f"minority({aim.all_data_nodes_selector})"
-            if aim.rng.choice((True, False))
-            else aim.any_data_node_selector
-        )
+        minority = f"minority({aim.all_data_nodes_selector})"
+        params["to"] = minority if aim.rng.choice((True, False)) else aim.any_data_node_selector
+
     target = choose_weighted_random_value(
         aim.rng,
         (

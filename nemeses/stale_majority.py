@@ -50,12 +50,17 @@ class StaleMajority(Nemesis):
         )
 
     def _draw_episode(self, aim: Aim) -> list[Fault]:
+        """Kill a minority while the other nodes serve. Then make one of those lose data, and restart it
+        together with the minority while the rest are down.
+        """
         names = _list_data_nodes(aim)
         aim.rng.shuffle(names)
         size = (len(names) - 1) // 2
         minority = sorted(names[:size])
         forgetful = names[size]
         others = sorted(names[size + 1 :])
+
+        # The first majority serves for `first_ms`, and the stale one for `second_ms`.
         first_ms, second_ms = (
             aim.session_timeout_ms + SERVING_MS.draw_random_value(aim.rng) for _ in range(2)
         )

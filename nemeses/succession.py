@@ -35,8 +35,8 @@ class Succession(Nemesis):
     def schedule(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any]
     ) -> Schedule:
+        """Fill the run with episodes of random moves and with series of failing leaders, in turn."""
         kinds = self.needs.difference(topology.omitted_kinds)
-
         aim = Aim(topology, rng, config, time_limit_ms)
 
         def draw_episode() -> list[Fault]:
@@ -46,7 +46,8 @@ class Succession(Nemesis):
         draw_series = draw_leader_series(aim).__next__
         scripts: list[Script] = [draw_episode, draw_series]
         rng.shuffle(scripts)
-        # A run of the default length then has two series, which is as many as fit whole without an episode.
+        # With two series for each episode of moves, a run of the default length has two series. No more would
+        # fit into it even without the moves.
         turns = itertools.cycle([*scripts, draw_series])
         return schedule_episodes(
             time_limit_ms,

@@ -51,15 +51,16 @@ def _draw_commit_loss(aim: Aim, user: str) -> list[Fault]:
     """Draw faults that block the outgoing requests of the client or application selected by `user` and
     then kill it, so that its last commits are lost.
     """
-    unheard_ms = aim.rng.randint(700, 1_500)
-    moment = aim.choose_app_step_that_triggers_fault(OUTPUT_STEP)
-    if moment:
-        moment["wait_ms"] = WORK_MS
-        unheard_ms += WORK_MS
+    cut_ms = aim.rng.randint(700, 1_500)
+    trigger = aim.choose_app_step_that_triggers_fault(OUTPUT_STEP)
+    if trigger:
+        trigger["wait_ms"] = WORK_MS
+        cut_ms += WORK_MS
         # The application already has its input. Reject its requests, so that none arrives after the partition
         # heals.
-        moment["how"] = "reject"
-    away = {
+        trigger["how"] = "reject"
+
+    cut = {
         "shape": "isolate",
         "direction": "out",
         "how": "drop",
@@ -67,8 +68,8 @@ def _draw_commit_loss(aim: Aim, user: str) -> list[Fault]:
         "to": aim.all_data_nodes_selector,
     }
     return [
-        Fault(at_ms=0, kind="partition", selector=user, duration_ms=unheard_ms + 100, params=away | moment),
-        Fault(at_ms=unheard_ms, kind="kill", selector=user, duration_ms=aim.rng.randint(300, 2_000)),
+        Fault(at_ms=0, kind="partition", selector=user, duration_ms=cut_ms + 100, params=cut | trigger),
+        Fault(at_ms=cut_ms, kind="kill", selector=user, duration_ms=aim.rng.randint(300, 2_000)),
     ]
 
 

@@ -44,22 +44,18 @@ def _draw_isolations(aim: Aim) -> list[Fault]:
     """
     partition = aim.choose_random_topic_partition()
     leader = f"leader({partition})" if partition else aim.any_data_node_selector
-    moves: list[Fault] = []
+    isolations: list[Fault] = []
     at_ms = aim.rng.randint(0, 500)
     for _ in range(aim.rng.choice((2, 2, 3))):
         away_ms = aim.session_timeout_ms + aim.rng.randint(300, 2_000)
-        moves.append(_make_leader_isolation_fault(aim, leader, at_ms, away_ms))
+        isolations.append(_make_leader_isolation_fault(aim, leader, at_ms, away_ms))
         at_ms += away_ms + BACK_MS.draw_random_value(aim.rng)
-    if (
-        partition
-        and len(aim.topology.with_role(aim.role_name_of_data_nodes)) > 2
-        and choose_weighted_random_value(aim.rng, ((1, False), (1, True)))
-    ):
-        return [
-            make_network_partition_fault(f"one-of(followers({partition}))", 0, at_ms, shape="peers"),
-            *moves,
-        ]
-    return moves
+
+    can_spare_follower = partition and len(aim.topology.with_role(aim.role_name_of_data_nodes)) > 2
+    if can_spare_follower and choose_weighted_random_value(aim.rng, ((1, False), (1, True))):
+        follower = f"one-of(followers({partition}))"
+        return [make_network_partition_fault(follower, 0, at_ms, shape="peers"), *isolations]
+    return isolations
 
 
 def _make_leader_isolation_fault(aim: Aim, leader: str, at_ms: int, away_ms: int) -> Fault:

@@ -80,11 +80,15 @@ class Checklist(Nemesis):
     def schedule_for_seed(
         self, topology: Topology, time_limit_ms: int, rng: random.Random, config: Mapping[str, Any], seed: int
     ) -> Schedule:
+        """Schedule the scenarios that suit the application, one after another. The list is repeated for
+        `app.rounds` rounds or, if that is 0, until the time limit.
+        """
         aim = Aim(topology, rng, config)
         if not aim.has_application_under_test:
             return Schedule()
         names = [name for name, obstacle in list_scenarios(topology, config).items() if not obstacle]
         rounds = int(config.get(ROUNDS, 0))
+
         faults: list[Fault] = []
         if FIRST_CRASH in names:
             # Committed offsets stay, so this scenario cannot be repeated.
@@ -92,14 +96,19 @@ class Checklist(Nemesis):
             crash = _crash_all_instances(after="first-read", until="inputs")
             faults.append(_place_in_checklist(crash, 0, {"name": FIRST_CRASH}))
         first_number = len(faults)
+
         order = _add_repetitions(names) if rounds else _order_for_limited_time(names, seed)
         if PENDING_OUTPUTS in order and config.get(CUT_BETWEEN_WRITES):
             order.insert(order.index(PENDING_OUTPUTS), PENDING_OUTPUTS)
+
         drawn: list[Fault] = []
         start_ms = MIN_RECOVERY_MS
         for number, name in enumerate(itertools.cycle(order)):
-            if number >= len(order) * max(rounds, 1) and (rounds or start_ms >= time_limit_ms):
+            # The first round is scheduled in full, even if it exceeds the time limit.
+            has_done_rounds = number >= len(order) * max(rounds, 1)
+            if has_done_rounds and (rounds or start_ms >= time_limit_ms):
                 break
+
             is_repeated = name in order[: number % len(order)]
             if name == PARTITION_RETURNS:
                 drawn = [_stop_last_paused(faults)]
@@ -107,6 +116,7 @@ class Checklist(Nemesis):
                 drawn = _cut_during_write(drawn)
             else:
                 drawn = _draw_faults(name, aim)
+
             place = {
                 "name": name,
                 "number": first_number + number,
@@ -155,6 +165,9 @@ def _make_fault(
     at_ms: int = 0,
     **pacing: Any,
 ) -> Fault:
+    """Return a fault of a scenario. `pacing` has the fields of `ScenarioStep` that say when it starts and
+    ends. `_place_in_checklist` later adds the scenario's name and number.
+    """
     return Fault(
         at_ms=at_ms,
         kind=kind,
@@ -194,6 +207,7 @@ def _draw_faults(name: str, aim: Aim) -> list[Fault]:
     """Draw the faults of one scenario. Their times are relative to the start of the scenario."""
     rng = aim.rng
     instance = rng.choice([node.name for node in aim.topology.applications if not node.spare])
+
     match name:
         case "crash-after-commit":
             return [_crash_all_instances(after="commit")]
@@ -245,10 +259,9 @@ def _draw_faults(name: str, aim: Aim) -> list[Fault]:
             return [_make_fault("kill", f"one-of({BROKERS})", 5_000, after="output")]
         case "sink-outage":
             return [_cut_instances_off(RELAY, "reject", SINK_FAILURE_MS, after="output")]
-        case _:
-            return [
-                _make_fault("sink-failure", RECORDER, SINK_FAILURE_MS, {"how": name.removeprefix("sink-")})
-            ]
+        case _:  # The other scenarios are named for the way in which the sink fails, as in `sink-503`.
+            how = name.removeprefix("sink-")
+            return [_make_fault("sink-failure", RECORDER, SINK_FAILURE_MS, {"how": how})]
 
 
 def _choose_output_leader(aim: Aim) -> str:
