@@ -56,7 +56,8 @@ class ActionSet:
         self._actions = actions
         self._rng = rng
         self._weights = [
-            each.weight * emphasis.get(each.kind, 1.0) * learned.get(each.name, 1.0) for each in actions
+            action.weight * emphasis.get(action.kind, 1.0) * learned.get(action.name, 1.0)
+            for action in actions
         ]
 
     def choose_fault(self, at_ms: int) -> tuple[str, Fault]:
@@ -64,6 +65,9 @@ class ActionSet:
         rng = self._rng
         (action,) = rng.choices(self._actions, self._weights)
         selector, params = action.build(rng)
+
+        # Some faults wait for a protocol step. In a system without steps, a crash at one becomes a plain
+        # kill.
         if action.kind == "crash-at" or (action.kind in TAKES_STEP and rng.random() < STEP_PROBABILITY):
             if action.steps:
                 params["step"] = rng.choice(action.steps)
@@ -71,6 +75,7 @@ class ActionSet:
                     params["wait_ms"] = STEP_WAIT_MS
             elif action.kind == "crash-at":
                 action = action._replace(kind="kill")
+
         duration_ms = draw_log_uniform(rng, *action.duration_ms)
         return action.name, Fault(
             at_ms=at_ms, kind=action.kind, selector=selector, duration_ms=duration_ms, params=params
@@ -111,24 +116,14 @@ def list_actions(topology: Topology, kinds: Collection[str], seed: int) -> list[
 def _list_link_actions(
     hosts: Mapping[str, Sequence[str]], servers: Mapping[str, Sequence[str]]
 ) -> Iterator[Action]:
+    """Yield the actions that isolate a server, and that cut or slow its links to the hosts of each role."""
     for role, names in servers.items():
         yield Action(f"isolate {role}", "partition", 1.0, partial(_build_cut, names, ()), (role,))
         for other, others in hosts.items():
             if len({*names, *others}) > 1:
-                yield Action(
-                    f"cut {role} from {other}",
-                    "partition",
-                    1.0,
-                    partial(_build_cut, names, others),
-                    (role, other),
-                )
-                yield Action(
-                    f"slow {role} and {other}",
-                    "slow",
-                    0.5,
-                    partial(_build_slow_link, names, others),
-                    (role, other),
-                )
+                cut, slow = partial(_build_cut, names, others), partial(_build_slow_link, names, others)
+                yield Action(f"cut {role} from {other}", "partition", 1.0, cut, (role, other))
+                yield Action(f"slow {role} and {other}", "slow", 0.5, slow, (role, other))
 
 
 def _list_process_actions(

@@ -70,21 +70,23 @@ class BurstSource:
         self._failover_ms = get_failover_ms(config)
         self._hosts = group_hosts_by_role(topology)
         self._is_external = topology.has_external_servers
-        self._powered = [
-            node
-            for role, nodes in self._hosts.items()
-            if role not in (CLIENT, PROGRAM)
-            for node in (nodes if is_durable else [rng.choice(nodes)])
-        ]
-        actions = [each for each in list_actions(topology, kinds, 0) if self._is_possible(each)]
-        possible = [kind for kind in KINDS if any(each.kind == kind for each in actions)]
+        self._may_lose_power: list[str] = []
+        for role, nodes in self._hosts.items():
+            if role not in (CLIENT, PROGRAM):
+                self._may_lose_power += nodes if is_durable else [rng.choice(nodes)]
+
+        # Choose a random subset of the kinds. It includes `opening` and, if possible, a kind that restarts.
+        actions = [action for action in list_actions(topology, kinds, 0) if self._is_possible(action)]
+        possible = [kind for kind in KINDS if any(action.kind == kind for action in actions)]
         chosen = [kind for kind in possible if kind == opening or rng.random() < KIND_PROBABILITY]
         if not set(chosen).intersection(RESTARTING_KINDS):
             chosen += possible[:1]
-        self._actions = {kind: [each for each in actions if each.kind == kind] for kind in chosen}
+        self._actions = {kind: [action for action in actions if action.kind == kind] for kind in chosen}
         self._opening = opening if opening in chosen else ""
+
         self._gap_ms = rng.choice(MEAN_GAP_FAILOVERS) * self._failover_ms
         self._busy_until: dict[str, int] = {}
+        """The time in the current burst until which each node is down or paused."""
 
     def draw(self) -> list[Fault]:
         """Return the faults of the next burst, with times that count from its start."""
@@ -111,21 +113,26 @@ class BurstSource:
         return not self._is_external or {CLIENT, PROGRAM}.isdisjoint(action.roles)
 
     def _strike(self, kind: str, at_ms: int, end_ms: int) -> list[Fault]:
+        """Return a fault of this kind at random targets, and perhaps a power loss that follows it. The result
+        is empty if no node of the chosen role can be struck.
+        """
         rng = self._rng
         actions = self._actions[kind]
-        weights = [each.weight * (BACKGROUND_WEIGHT if "controller" in each.roles else 1) for each in actions]
+        weights = [a.weight * (BACKGROUND_WEIGHT if "controller" in a.roles else 1) for a in actions]
         (action,) = rng.choices(actions, weights)
+
         if kind in LINK_KINDS or CLIENT in action.roles:
             selector, params = action.build(rng)
             if self._is_external and kind == "partition":
                 params |= {"how": "drop", "direction": "both"}
             return [self._build(kind, [selector], at_ms, end_ms, params)]
+
         # Only a power loss changes anything at a node that is down.
-        nodes = [
-            node
-            for node in self._hosts[action.roles[0]]
-            if (node in self._powered if kind == "power" else self._busy_until.get(node, -1) < at_ms)
-        ]
+        of_role = self._hosts[action.roles[0]]
+        if kind == "power":
+            nodes = [node for node in of_role if node in self._may_lose_power]
+        else:
+            nodes = [node for node in of_role if self._busy_until.get(node, -1) < at_ms]
         if not nodes:
             return []
         targets = sorted(rng.sample(nodes, min(len(nodes), rng.choice(TARGET_COUNTS))))
@@ -135,7 +142,7 @@ class BurstSource:
     def _follow_with_power_loss(self, fault: Fault, targets: Sequence[str], end_ms: int) -> list[Fault]:
         """Return a power loss just after the fault has stopped or started its targets, or none."""
         rng, failover_ms = self._rng, self._failover_ms
-        nodes = [node for node in targets if node in self._powered]
+        nodes = [node for node in targets if node in self._may_lose_power]
         if "power" not in self._actions or fault.kind not in RESTARTING_KINDS or not nodes:
             return []
         if fault.kind == "stop" and rng.random() < POWER_AFTER_STOP_PROBABILITY:
@@ -149,11 +156,13 @@ class BurstSource:
     def _build(
         self, kind: str, targets: Sequence[str], at_ms: int, end_ms: int, params: dict[str, Any]
     ) -> Fault:
+        """Return a fault of a random duration that ends by `end_ms`, and mark its nodes as busy."""
         durations = LogRange(*(factor * self._failover_ms for factor in DURATION_FAILOVERS))
         duration_ms = min(durations.draw_random_value(self._rng), end_ms - at_ms)
         if kind not in LINK_KINDS:
             for node in targets:
                 self._busy_until[node] = max(self._busy_until.get(node, 0), at_ms + duration_ms)
+
         if kind == "power":
             params = {"torn": self._rng.choice((False, True))}
         elif kind == "stop":

@@ -108,13 +108,16 @@ def validate_condition(condition: Condition, topology: Topology) -> None:
     name = condition.condition
     if name not in CONDITIONS:
         raise make_unknown_name_error("condition", name, CONDITIONS)
+
+    defaults = Condition(name)
     for key in ("of", "count", "pattern"):
-        if getattr(condition, key) != getattr(Condition(name), key) and key not in CONDITIONS[name].keys:
+        if getattr(condition, key) != getattr(defaults, key) and key not in CONDITIONS[name].keys:
             raise UserError(f"the condition '{name}' does not use '{key}': remove it")
     if condition.count < 1 or condition.timeout_ms < 0:
         raise UserError(f"the condition '{name}': count must be at least 1, and timeout_ms at least 0")
     if condition.delay_ms < 0:
         raise UserError(f"the condition '{name}': delay_ms must be at least 0")
+
     if name == "logged":
         if not condition.pattern:
             raise UserError("the condition 'logged' needs a regular expression in 'pattern'")
@@ -122,6 +125,7 @@ def validate_condition(condition: Condition, topology: Topology) -> None:
             re.compile(condition.pattern)
         except (re.error, OverflowError, RecursionError) as error:
             raise UserError(f"pattern {condition.pattern!r} is not a regular expression: {error}") from None
+
     logs = [log.name for log in topology.logs]
     if name in ("leader-changed", "isr-changed") and logs and condition.of not in ("", *logs):
         raise make_unknown_name_error("partition or group", condition.of, logs)
@@ -195,6 +199,8 @@ class ConditionWaiter:
         if test is not None:
             is_brief = condition.delay_ms or condition.condition in ("logged", "admin-running", "triggered")
             return await wait_until(test, timeout_s, FAST_POLL_S if is_brief else POLL_S)
+
+        # The other conditions need the system's health check.
         began_ns = self._site.cluster.now_ns()
         is_healthy = await wait_until_healthy(self._site, timeout_s)
         if is_healthy:
@@ -224,42 +230,47 @@ class ConditionWaiter:
     def _build_test(self, condition: Condition, position: int) -> Callable[[], bool] | None:
         """Return a function that evaluates the condition, or None if that takes a health check."""
         observer = self._observer
-        name = condition.condition
         observer.update()
-        if name == "healthy" or (name == "caught-up" and not observer.has_in_sync_sets):
-            return None
-        if name == "rejoined":
-            return None if self._meter is not None and self._meter.is_slow else lambda: True
-        if name == "logged":
-            return _LogSearch(condition.pattern, observer.get_log_offsets(self._resolve(condition))).read
+        match condition.condition:
+            case "healthy":
+                return None
+            case "caught-up" if not observer.has_in_sync_sets:
+                return None
+            case "rejoined":
+                return None if self._meter is not None and self._meter.is_slow else lambda: True
+            case "logged":
+                return _LogSearch(condition.pattern, observer.get_log_offsets(self._resolve(condition))).read
+        return lambda: self._holds(condition, position)
 
-        def holds() -> bool:
-            observer.update()
-            match name:
-                case "restored":
-                    return not observer.losses
-                case "writes":
-                    return observer.writes >= condition.count
-                case "served":
-                    return min(observer.served.values(), default=0) >= condition.count
-                case "leader-changed":
-                    return observer.has_leader_changed(condition.of)
-                case "failover" | "writes-elsewhere":
-                    return self._meter is None or self._meter.may_end(position, condition)
-                case "isr-changed":
-                    return observer.has_in_sync_set_changed(condition.of)
-                case "triggered":
-                    return not (self._site.armed or self._site.lock.locked())
-                case "settled":
-                    return not self._site.lock.locked()
-                case "started":
-                    return not observer.starting
-                case "admin-running":
-                    return bool(observer.admin_actions)
-            nodes = self._resolve(condition)
-            return bool(nodes) and all(self._is_in_state(node, condition) for node in nodes)
+    def _holds(self, condition: Condition, position: int) -> bool:
+        """Evaluate a condition from what the run has recorded so far. `CONDITIONS` defines each of them."""
+        observer = self._observer
+        observer.update()
+        match condition.condition:
+            case "restored":
+                return not observer.losses
+            case "writes":
+                return observer.writes >= condition.count
+            case "served":
+                return min(observer.served.values(), default=0) >= condition.count
+            case "leader-changed":
+                return observer.has_leader_changed(condition.of)
+            case "failover" | "writes-elsewhere":
+                return self._meter is None or self._meter.may_end(position, condition)
+            case "isr-changed":
+                return observer.has_in_sync_set_changed(condition.of)
+            case "triggered":
+                return not (self._site.armed or self._site.lock.locked())
+            case "settled":
+                return not self._site.lock.locked()
+            case "started":
+                return not observer.starting
+            case "admin-running":
+                return bool(observer.admin_actions)
 
-        return holds
+        # `caught-up` and `behind` must hold for each of the selected nodes.
+        nodes = self._resolve(condition)
+        return bool(nodes) and all(self._is_in_state(node, condition) for node in nodes)
 
     def _is_in_state(self, node: str, condition: Condition) -> bool:
         observer = self._observer

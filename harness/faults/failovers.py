@@ -116,7 +116,9 @@ class FailoverMeter:
         self._cuts: dict[str, StruckWrites] = {}
         """The writes since each cut that leads up to a crash, by its target."""
         self._first: dict[str, str] = {}
+        """The first known leader of each log."""
         self._before: dict[str, str] = {}
+        """The leader of each log just before the latest fault."""
         self._invoked_ns = 0
         self._strikes: dict[int, _Strike] = {}
         self._has_changed = False
@@ -139,90 +141,109 @@ class FailoverMeter:
                     self._record_takeover(position, leader, node)
 
     def record_fault_event(self, type: str, f: str, value: Mapping[str, Any]) -> None:
-        """Take note of a history event that starts or ends a fault."""
+        """Begin or finish the measurement of a failover, from a history event that starts or ends a fault."""
         self._update()
-        if f not in fault_kinds():
+        is_end = f not in fault_kinds()
+        if is_end:
             if (strike := self._strikes.get(value["fault"])) and strike.is_active:
                 self._record_end(value["fault"], strike)
         elif type == "invoke":
-            for strike in self._strikes.values() if f == PROMOTE else ():
-                strike.promoted_s = strike.seconds
-            # A leader that is cut off may reject writes by now.
-            cut = {log: node for log, node in self._before.items() if node in self._cuts}
-            self._before = cut | self._get_leaders()
+            if f == PROMOTE:
+                for strike in self._strikes.values():
+                    strike.promoted_s = strike.seconds
+            # Remember the leaders before the fault. One that is cut off may reject writes, but still counts.
+            cut_off = {log: node for log, node in self._before.items() if node in self._cuts}
+            self._before = cut_off | self._get_leaders()
             self._invoked_ns = self._cluster.now_ns()
             self._first = self._before | self._first
         elif type == "ok" and fault_kinds()[f].leaves != "running":
             self._record_start(f, value)
 
     def _record_start(self, kind: str, value: Mapping[str, Any]) -> None:
+        """Begin to measure a failover, if a fault that has just taken effect has struck a leader."""
         members = self._cluster.members
         targets = [node for node in value.get("targets", ()) if node in members]
         self._has_disabled_node |= bool(targets)
         leaders = {log: node for log, node in self._before.items() if node in targets}
         if not leaders:
             return
+
+        # A cut that leads up to a crash is measured as a part of that crash.
         log, leader = next(iter(leaders.items()))
         writes = StruckWrites(self._ops, leader, log if self._shards else "", self._kinds)
         if BEFORE_CRASH in value.get("params", ()):
             self._cuts[leader] = writes
             return
+
+        # A failover is due only if a single node has been taken away from all the others.
         is_complete = len(targets) == 1
         if fault_kinds()[kind].aimed_at == "links":
             others = {*members, *self._cluster.topology.dependencies} - {targets[0]}
             cut = {tuple(link) for link in value.get("links", ())}
-            is_complete &= all({(targets[0], each), (each, targets[0])} <= cut for each in others)
+            is_complete &= all({(targets[0], other), (other, targets[0])} <= cut for other in others)
         elif len(targets) == len(members):
-            return
+            return  # No node is left to take over.
+
         strike = self._strikes[value["fault"]] = _Strike(kind, leaders, self._invoked_ns, is_complete, writes)
-        if alone := self._cuts.pop(leader, None):
-            alone.update()
-            strike.cut_s = round(self._invoked_ns / 1e9 - alone.began_s, 3)
-            strike.is_unfenced = self._is_leader_writing(alone)
+        if writes_during_cut := self._cuts.pop(leader, None):
+            writes_during_cut.update()
+            strike.cut_s = round(self._invoked_ns / 1e9 - writes_during_cut.began_s, 3)
+            strike.is_unfenced = self._is_leader_writing(writes_during_cut)
 
     def _record_end(self, position: int, strike: _Strike) -> None:
+        """Finish the measurement of a fault at a leader: record whether that leader went on acknowledging
+        writes after a takeover, and whether its shard stayed unwritable.
+        """
         strike.is_active = False
         if not strike.is_complete:
             return
+
         writes = strike.writes
-        if taken := strike.takeover:
+        if takeover := strike.takeover:
             taken_s = strike.began_ns / 1e9 + strike.taken_s
             strike.is_unfenced |= self._is_leader_writing(writes) and (writes.at_leader_s or 0) > taken_s
-            strike.takeover = msgspec.structs.replace(taken, is_unfenced=strike.is_unfenced)
-        seconds = round(self._cluster.now_ns() / 1e9 - writes.acknowledged_s, 3)
+            strike.takeover = msgspec.structs.replace(takeover, is_unfenced=strike.is_unfenced)
+
+        unserved_s = round(self._cluster.now_ns() / 1e9 - writes.acknowledged_s, 3)
         # A fault that the time limit ends before the failover shows nothing about the shard.
-        is_overdue = strike.seconds >= strike.taken_s + RESUME_S if taken else strike.has_timed_out
-        if is_overdue and writes.is_failing and seconds > SERVING_S:
+        is_overdue = strike.seconds >= strike.taken_s + RESUME_S if takeover else strike.has_timed_out
+        if is_overdue and writes.is_failing and unserved_s > SERVING_S:
             leader = next(iter(strike.leaders.values()))
-            strike.unwritable = Unwritable(position, leader, seconds, writes.shard, writes.error)
+            strike.unwritable = Unwritable(position, leader, unserved_s, writes.shard, writes.error)
 
     def _is_leader_writing(self, writes: StruckWrites) -> bool:
         last_s = writes.at_leader_s
         return last_s is not None and self._cluster.now_ns() / 1e9 - last_s < SERVING_S
 
     def may_end(self, position: int, condition: Condition) -> bool:
-        """Return True if a condition of `HOLDS` holds for the fault at this position of the schedule."""
+        """Return True if the fault at this position of the schedule has waited long enough for a failover.
+        `condition` is one of `HOLDS`.
+        """
         self._update()
         if (strike := self._strikes.get(position)) is None:
-            return True
+            return True  # It has struck no leader that could be replaced.
         strike.limit_s = condition.timeout_ms / 1000
-        if taken := strike.takeover:
-            serving_s = min(taken.seconds, SERVING_S)
+
+        # After a takeover, give the clients time to reach the successor.
+        if takeover := strike.takeover:
+            serving_s = min(takeover.seconds, SERVING_S)
             if condition.condition == "failover" or not (strike.is_complete and strike.writes.is_tried):
                 return strike.seconds >= strike.taken_s + serving_s
-            span = strike.writes.elsewhere
-            return span is not None and span[1] - span[0] >= serving_s
-        measured = [each.seconds for each in self._list_takeovers() if each.kind == strike.kind]
+            served = strike.writes.elsewhere
+            return served is not None and served[1] - served[0] >= serving_s
+
+        # Until then, the earlier failovers limit the wait. After one has timed out, no fault waits again.
+        measured = [earlier.seconds for earlier in self._list_takeovers() if earlier.kind == strike.kind]
         if not strike.is_complete:
             return strike.seconds >= OUTLAST_FACTOR * max(measured, default=0)
         if measured:
             return strike.seconds >= LATER_LIMIT_FACTOR * max(measured)
-        return any(each.has_timed_out for each in self._strikes.values() if each is not strike)
+        return any(other.has_timed_out for other in self._strikes.values() if other is not strike)
 
     @property
     def has_waited(self) -> bool:
         """True if a fault was held at a leader that should have been replaced."""
-        return any(each.is_complete and each.limit_s is not None for each in self._strikes.values())
+        return any(strike.is_complete and strike.limit_s is not None for strike in self._strikes.values())
 
     def summarize(self) -> Failovers | None:
         """Return the failovers so far, or None if the cluster has no known leader or no node was away."""
@@ -230,12 +251,12 @@ class FailoverMeter:
         if not (self._first and self._has_disabled_node) or len(self._cluster.members) < 2:
             return None
         untested = "" if self._has_changed else f"no failover was tested: {self._explain()}"
-        unwritable = tuple(each.unwritable for each in self._strikes.values() if each.unwritable)
+        unwritable = tuple(strike.unwritable for strike in self._strikes.values() if strike.unwritable)
         waits = [strike.seconds for strike in self._strikes.values() if untested and strike.has_timed_out]
         return Failovers(self._list_takeovers(), untested, unwritable, max(waits, default=0.0))
 
     def _explain(self) -> str:
-        complete = [each for each in self._strikes.values() if each.is_complete]
+        complete = [strike for strike in self._strikes.values() if strike.is_complete]
         if not complete:
             return "no fault took just the leader away (try --nemesis leader-kill)"
         longest = max(complete, key=lambda strike: strike.seconds)
@@ -248,7 +269,7 @@ class FailoverMeter:
         return f"no node took over while {leader} was away for {longest.seconds:.0f} s ({advice})"
 
     def _list_takeovers(self) -> tuple[Takeover, ...]:
-        return tuple(each.takeover for each in self._strikes.values() if each.takeover)
+        return tuple(strike.takeover for strike in self._strikes.values() if strike.takeover)
 
     def _update(self) -> None:
         if not self._first:

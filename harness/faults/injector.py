@@ -59,8 +59,13 @@ def validate_fault_definition(fault: Fault, topology: Topology, view: ClusterVie
     kind.check(fault.params)
     for condition in fault.conditions:
         validate_condition(condition, topology)
-    for name in (each.condition for each in fault.start_conditions if each.condition in HOLDS):
-        raise UserError(f"the condition '{name}' can only end a fault: use 'leader-changed' in start_when")
+    for condition in fault.start_conditions:
+        if (name := condition.condition) in HOLDS:
+            raise UserError(
+                f"the condition '{name}' can only end a fault: use 'leader-changed' in start_when"
+            )
+
+    # Resolve each selector once, so that a bad one is rejected before the run.
     view = ViewWithoutPast(view)
     for selector in _list_selectors(fault):
         parsed = parse_node_selector(selector, topology)
@@ -117,7 +122,18 @@ class Injector:
         config: Mapping[str, Any] | None = None,
         kinds: Mapping[str, str] = KINDS,
     ) -> None:
+        """Prepare to inject `schedule` into `cluster`, and to record each start and end with `writer`.
+
+        `view` resolves selectors such as `leader`, and `problem` receives the errors. `administered` is the
+        system that carries out changes of the cluster, and `kinds` tells which operations are writes.
+        """
         self._view = view
+        self._schedule = schedule
+        self._writer = writer
+        self._seed = seed
+        self._problem = problem
+
+        # The run's past is followed only if a condition, a selector or a loss of data needs it.
         self._observer = None
         if self._always_observes or any(map(_needs_observer, schedule.faults)):
             declared = getattr(administered, "declared_events", ())
@@ -137,11 +153,8 @@ class Injector:
             change_timeout_s=change_timeout_s,
             simulated=simulated,
         )
-        self._schedule = schedule
-        self._writer = writer
-        self._seed = seed
-        self._problem = problem
         self.site.report_error = self._report_error
+
         self._active: dict[int, ActiveFault] = {}
         self._changes: dict[int, asyncio.Task[None]] = {}
         """Tasks for membership and leadership changes, which run in the background, by schedule position."""
@@ -154,14 +167,16 @@ class Injector:
         self._lock = self.site.lock
         self._loop = asyncio.get_running_loop()
         self._closed = False
+
         self.unproven_heals: list[str] = []
         self.event_count = 0
         """The number of fault events in the history."""
         self.start_count = 0
         self.heal_count = 0
-        is_measured = (config or {}).get(FAILOVER_TIMEOUT.name) or any(
-            each.condition in HOLDS for fault in schedule.faults for each in fault.conditions
-        )
+
+        # Failovers are measured if the settings expect one, or if a fault waits for one.
+        awaits_failover = any(c.condition in HOLDS for fault in schedule.faults for c in fault.conditions)
+        is_measured = (config or {}).get(FAILOVER_TIMEOUT.name) or awaits_failover
         self.failovers = FailoverMeter(cluster, view, writer.ops, kinds) if is_measured else None
         self._waiter = ConditionWaiter(self.site, self._observer, self.failovers) if self._observer else None
         self.pacer = Pacer(schedule.faults, self._waiter)
@@ -188,17 +203,19 @@ class Injector:
         """
         self.pacer.start_clock()
         tasks = [
-            asyncio.ensure_future(self._run_scheduled_fault(i, f))
-            for i, f in enumerate(self._schedule.faults)
-            if scenarios is None or not (f.scenario or paces_all)
+            asyncio.ensure_future(self._run_scheduled_fault(position, fault))
+            for position, fault in enumerate(self._schedule.faults)
+            if scenarios is None or not (fault.scenario or paces_all)
         ]
         if scenarios is not None:
             tasks.insert(0, asyncio.ensure_future(scenarios()))
+
         try:
             with self._watch_recovery():
                 for task in tasks:
                     await task
         finally:
+            # After an error or a cancellation, no further fault may start.
             self._closed = True
             for task in tasks:
                 task.cancel()
@@ -213,7 +230,7 @@ class Injector:
         faults = self._schedule.faults
         kinds = [fault.kind for fault in faults if destroys_data(fault.kind)]
         is_limited = len(kinds) > 1 and self.tolerance is not None and self.tolerance.get_limit(kinds)
-        cares = is_limited or any(each.condition == "restored" for f in faults for each in f.conditions)
+        cares = is_limited or any(c.condition == "restored" for f in faults for c in f.conditions)
         if self._waiter is None or self.site.system is None or self.site.simulated or not cares:
             return contextlib.nullcontext()
         return self._waiter.watch_recovery()
@@ -227,6 +244,7 @@ class Injector:
             await self._changes[position]
 
     async def _run_scheduled_fault(self, position: int, fault: Fault) -> None:
+        """Wait until a fault is due and its conditions hold, inject it, and undo it when it is over."""
         kind = _look_up_fault_kind(fault)
         if lead_ms := kind.get_lead_time_ms(fault.params):
             await self._anticipate_and_wait_for_fault(position, fault, lead_ms)
@@ -234,12 +252,14 @@ class Injector:
             await asyncio.sleep(fault.at_ms / 1000)
         if not await self.pacer.wait_to_start(position, fault):
             return
-        began, took = await self._inject_fault_at_its_step(position, fault)
+
+        began_s, injection_s = await self._inject_fault_at_its_step(position, fault)
         if fault.duration_ms is None and not fault.end_conditions:
-            return
+            return  # It stays until `undo_all_active_faults`.
+
         # Exclude the injection time from the duration: killing a container can take longer than the whole
         # fault.
-        await asyncio.sleep(began + (fault.duration_ms or 0) / 1000 + took - self._loop.time())
+        await asyncio.sleep(began_s + (fault.duration_ms or 0) / 1000 + injection_s - self._loop.time())
         await self.pacer.wait_to_end(position, fault)
         await asyncio.shield(self.end(position))
 
@@ -251,16 +271,21 @@ class Injector:
         began = self._loop.time()
         wait_ms = fault.params.get("wait_ms")
         struck = self._loop.create_future()
+
+        # Without `wait_ms`, the wait uses up a part of the fault's duration. A kind that only arms a trigger
+        # waits for the step itself.
         for step in [] if kind.only_arms else kind.get_param_values(fault.params, "step"):
             part_ms = None if fault.duration_ms is None else fault.duration_ms * _STEP_WAIT_FRACTION
             await self._wait_for_failpoint(step, wait_ms or part_ms, struck, fault.selector)
-            began = self._loop.time() if wait_ms else began
-        asked = self._loop.time()
+            if wait_ms:
+                began = self._loop.time()
+
+        injection_began = self._loop.time()
         try:
             await asyncio.shield(self._inject_fault_unless_run_ended(position, fault))
         finally:
-            struck.set_result(None)
-        return began, self._loop.time() - asked
+            struck.set_result(None)  # The node that has reached the step may now continue.
+        return began, self._loop.time() - injection_began
 
     async def _anticipate_and_wait_for_fault(self, position: int, fault: Fault, lead_ms: float) -> None:
         """Call `FaultKind.anticipate` `lead_ms` before the fault is due, and return when it is due.
@@ -298,20 +323,21 @@ class Injector:
             return struck
 
         nodes = self.site.cluster.topology.nodes
-        copies = {node.name for node in nodes if node.role == PROGRAM}
-        others = copies - {selector} if selector in copies else set()
-        disarm = [
+        instances = {node.name for node in nodes if node.role == PROGRAM}
+        ignored = instances - {selector} if selector in instances else set()
+        disarmers = [
             self.site.cluster.arm(node.name, step, on_node_reached_protocol_step)
             for node in nodes
-            if node.name not in others
+            if node.name not in ignored
         ]
+
         try:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(None if limit_ms is None else limit_ms / 1000):
                     await reached
         finally:
-            for each in disarm:
-                each()
+            for disarm in disarmers:
+                disarm()
 
     async def end(self, position: int) -> None:
         if position in self._changes:
@@ -339,10 +365,13 @@ class Injector:
                 await self._undo_fault(position, only=only)
         for starting in list(self._starting.values()):
             await starting
+
+        # A fault that has ended may still make a node fail, as a damaged file does.
         while self.site.lingering:
             (_, node), active = self.site.lingering.popitem()
             if only is None or node in only:
                 await self._settle_lingering_fault(active, node)
+
         for position, active in list(self._active.items()):
             await self._changes[position]
             if only is None and active.scheduled.duration_ms is not None:
@@ -357,10 +386,10 @@ class Injector:
         evidence = await active.kind.settle(active, node)
         if evidence is not None:
             f = active.kind.undo
-            what = active.end_event_value
-            self._append_fault_event_to_history("invoke", f, what)
+            value = active.end_event_value
+            self._append_fault_event_to_history("invoke", f, value)
             which = f"{f} of fault {active.position} ({active.scheduled.selector})"
-            await self._record_recovery(active, what | {"targets": [node]}, evidence, which)
+            await self._record_recovery(active, value | {"targets": [node]}, evidence, which)
 
     async def _inject_fault_unless_run_ended(self, position: int, fault: Fault) -> None:
         """Inject a fault unless the run has ended. Callers must protect this coroutine with
@@ -378,34 +407,39 @@ class Injector:
         return ActiveFault(fault, position, _look_up_fault_kind(fault), self.site, rng)
 
     async def _inject_fault(self, position: int, fault: Fault) -> None:
+        """Resolve a fault's targets and apply it. The history gets an `invoke` event, and then one with the
+        outcome: `fail` if the fault has no target, or `info` after an error.
+        """
         active = self._create_active_fault(position, fault)
         kind = active.kind
-        what = active.start_event_value
+        value = active.start_event_value
         self._choose_shard(fault)
-        self._append_fault_event_to_history("invoke", kind.name, what)
+        self._append_fault_event_to_history("invoke", kind.name, value)
+
         try:
             active.targets = await self._select_targets(active)
             active.links = kind.select_links(active)
         except Exception as error:
             self._record_fault_error(
-                kind.name, what, error, f"fault {position} ({kind.name} {fault.selector})"
+                kind.name, value, error, f"fault {position} ({kind.name} {fault.selector})"
             )
             return
-        what |= {"targets": list(active.targets)}
+        value |= {"targets": list(active.targets)}
         if not active.targets or (kind.aimed_at == "links" and not active.links):
             self._append_fault_event_to_history(
-                "fail", kind.name, what | {"verified": False}, error="no target"
+                "fail", kind.name, value | {"verified": False}, error="no target"
             )
             return
+
         self._report_targets(active)
         self._active[position] = active
         self.start_count += 1
         if self._observer is not None:
             self._observer.previous = active.targets
         if kind.changes_cluster:
-            self._changes[position] = asyncio.ensure_future(self._run_change(active, what))
+            self._changes[position] = asyncio.ensure_future(self._run_change(active, value))
         else:
-            await self._apply_fault_and_record_result(active, what)
+            await self._apply_fault_and_record_result(active, value)
 
     async def _select_targets(self, active: ActiveFault) -> tuple[str, ...]:
         """Resolve a fault's selector, unless the cut that leads up to this crash has done so."""
@@ -433,11 +467,11 @@ class Injector:
     async def _observe_leaders(self, fault: Fault) -> None:
         observe = getattr(self.site.cluster, "observe_leaders", None)  # not every backend has it
         if observe and any(
-            role in each for each in _list_selectors(fault) for role in ("leader", "followers")
+            role in selector for selector in _list_selectors(fault) for role in ("leader", "followers")
         ):
             await observe()
 
-    async def _run_change(self, active: ActiveFault, what: dict[str, Any]) -> None:
+    async def _run_change(self, active: ActiveFault, value: dict[str, Any]) -> None:
         """Run a membership or leadership change in the background, because other faults may block it until
         they end.
         """
@@ -445,63 +479,74 @@ class Injector:
             if self._closed:
                 self._active.pop(active.position, None)
                 self._append_fault_event_to_history(
-                    "fail", active.kind.name, what | {"verified": False}, error="the run was over first"
+                    "fail", active.kind.name, value | {"verified": False}, error="the run was over first"
                 )
                 return
-            await self._apply_fault_and_record_result(active, what)
+            await self._apply_fault_and_record_result(active, value)
 
-    async def _apply_fault_and_record_result(self, active: ActiveFault, what: dict[str, Any]) -> None:
+    async def _apply_fault_and_record_result(self, active: ActiveFault, value: dict[str, Any]) -> None:
         name = active.kind.name
         selector = active.scheduled.selector
         try:
             evidence = await active.kind.begin(active)
         except Exception as error:
             which = f"fault {active.position} ({name} {selector})"
-            self._record_fault_error(name, what | active.details, error, which)
+            self._record_fault_error(name, value | active.details, error, which)
             return
         self._append_fault_event_to_history(
             "ok",
             name,
-            what | active.details | _evidence_fields(active.links, evidence),
+            value | active.details | _evidence_fields(active.links, evidence),
         )
 
     async def _undo_fault(self, position: int, *, only: frozenset[str] | None = None) -> None:
+        """Undo a fault if it is still active, and record that in the history. With `only`, the targets and
+        links outside that set stay as they are.
+        """
         active = self._active.pop(position, None)
         if active is None:
             return
         active.over = True
-        targets = [t for t in active.targets if only is None or t in only]
+        targets = [node for node in active.targets if only is None or node in only]
         links = [link for link in active.links if only is None or set(link) <= only]
         if not targets and not links:
             return
-        f = active.kind.undo
-        what = active.end_event_value
-        which = f"{f} of fault {position} ({active.scheduled.selector})"
-        self._append_fault_event_to_history("invoke", f, what)
-        what |= {"targets": targets}
+
+        undo_name = active.kind.undo
+        value = active.end_event_value
+        which = f"{undo_name} of fault {position} ({active.scheduled.selector})"
+        self._append_fault_event_to_history("invoke", undo_name, value)
+        value |= {"targets": targets}
         try:
             evidence = await active.kind.end(active, targets, links)
         except Exception as error:
-            self._record_fault_error(f, what, error, which)
+            self._record_fault_error(undo_name, value, error, which)
             return
+
+        # If the undo has restarted nodes, its end is recorded only once they listen.
         if active.starting:
-            rest = self._record_recovery(active, what, evidence, which)
-            self._starting[position] = asyncio.ensure_future(rest)
+            recovery = self._record_recovery(active, value, evidence, which)
+            self._starting[position] = asyncio.ensure_future(recovery)
             return
-        self._record_healed(active, what, evidence, links, which)
+        self._record_healed(active, value, evidence, links, which)
 
     async def _record_recovery(
-        self, active: ActiveFault, what: dict[str, Any], evidence: Evidence, which: str
+        self, active: ActiveFault, value: dict[str, Any], evidence: Evidence, which: str
     ) -> None:
         try:
             proofs = await asyncio.gather(*active.starting)
         except Exception as error:
-            self._record_fault_error(active.kind.undo, what, error, which)
+            self._record_fault_error(active.kind.undo, value, error, which)
             return
-        self._record_healed(active, what, combine_fault_effect_evidence([evidence, *proofs]), (), which)
+        self._record_healed(active, value, combine_fault_effect_evidence([evidence, *proofs]), (), which)
 
     def _record_healed(
-        self, active: ActiveFault, what: dict[str, Any], evidence: Evidence, links: Sequence[Link], which: str
+        self,
+        active: ActiveFault,
+        value: dict[str, Any],
+        evidence: Evidence,
+        links: Sequence[Link],
+        which: str,
     ) -> None:
         refused = active.kind.changes_cluster and evidence.verified is False
         if evidence.verified is not True and not refused:
@@ -509,12 +554,12 @@ class Injector:
         felt = {} if evidence.felt is None else {"felt": evidence.felt}
         self.heal_count += 1
         self._append_fault_event_to_history(
-            "ok", active.kind.undo, what | _evidence_fields(links, evidence) | felt
+            "ok", active.kind.undo, value | _evidence_fields(links, evidence) | felt
         )
 
-    def _record_fault_error(self, f: str, what: dict[str, Any], error: Exception, which: str) -> None:
+    def _record_fault_error(self, f: str, value: dict[str, Any], error: Exception, which: str) -> None:
         named = f"{type(error).__name__}: {error}"
-        self._append_fault_event_to_history("info", f, what | {"verified": None}, error=named)
+        self._append_fault_event_to_history("info", f, value | {"verified": None}, error=named)
         self._report_error(which, error)
 
     def _report_error(self, which: str, error: Exception) -> None:
@@ -523,19 +568,17 @@ class Injector:
     def _append_fault_event_to_history(
         self, type: Any, f: str, value: dict[str, Any], *, error: str | None = None
     ) -> None:
+        """Record the start or the end of a fault, and pass it on to the parts that follow the faults."""
         self._writer.append(NEMESIS, type, f, value=value, error=error)
         self.event_count += 1
         if self.failovers is not None:
             self.failovers.record_fault_event(type, f, value)
         if self._observer is None:
             return
+
         self._observer.record_fault_event(type, f, value)
-        if (
-            self.tolerance is not None
-            and type == "ok"
-            and destroys_data(f)
-            and not fault_kinds()[f].only_arms
-        ):
+        has_destroyed_data = type == "ok" and destroys_data(f) and not fault_kinds()[f].only_arms
+        if has_destroyed_data and self.tolerance is not None:
             self.tolerance.record_loss(self._writer.ops[-1].time, value["targets"], self._observer.losses)
 
 

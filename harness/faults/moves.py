@@ -108,13 +108,18 @@ def draw_moves(
 
 
 def build_faults(moves: Sequence[Move]) -> list[Fault]:
-    """Return the faults of an episode, with times that count from its start."""
+    """Pair the starts and ends among the moves, and return them as faults. Their times count from the start
+    of the episode.
+    """
     faults: dict[int, Fault] = {}
     now_ms = 0
     for number, move in enumerate(moves):
+        # The schedule's clock stops during a wait, so a move's delay goes into its last condition if it can.
         now_ms += MIN_DELAY_MS if move.waits else move.delay_ms
-        delayed = (msgspec.structs.replace(each, delay_ms=move.delay_ms) for each in move.waits[-1:])
-        waits = (*move.waits[:-1], *delayed)
+        waits = move.waits
+        if waits:
+            waits = (*waits[:-1], msgspec.structs.replace(waits[-1], delay_ms=move.delay_ms))
+
         if move.fault is not None:
             when = (*waits, *move.fault.start_conditions) or msgspec.UNSET
             faults[number] = msgspec.structs.replace(move.fault, at_ms=now_ms, start_when=when)
@@ -132,7 +137,9 @@ def estimate_waits_ms(faults: Iterable[Fault]) -> int:
 
 
 def replace_waits(faults: Sequence[Fault]) -> list[Fault]:
-    """Return the faults for a cluster that reports nothing. Each wait takes its expected time instead."""
+    """Return the faults without their conditions, for a cluster that reports nothing. Each condition is
+    replaced by its expected time, which postpones all later starts and ends.
+    """
     waits = [(fault.at_ms, _estimate_ms(fault.start_conditions)) for fault in faults]
     waits += [(f.at_ms + (f.duration_ms or 0), _estimate_ms(f.end_conditions)) for f in faults]
 
@@ -153,29 +160,35 @@ def replace_waits(faults: Sequence[Fault]) -> list[Fault]:
 
 
 def _estimate_ms(conditions: Sequence[Condition]) -> int:
+    # The gap before a wait for a recovery allows for it, and its timeouts are only upper bounds.
     if conditions and conditions[0].condition == "healthy":
-        return (
-            0  # The gap before a wait for a recovery allows for it, and its timeouts are only upper bounds.
-        )
-    waits = [each for each in conditions if each.otherwise == "continue"]
-    return sum(each.timeout_ms // PATIENCE_FACTOR + each.delay_ms for each in waits)
+        return 0
+    waits = [condition for condition in conditions if condition.otherwise == "continue"]
+    return sum(wait.timeout_ms // PATIENCE_FACTOR + wait.delay_ms for wait in waits)
 
 
 class _Builder:
+    """Draws the moves of one episode, and follows which faults are active and how the cluster reacts."""
+
     def __init__(
         self, topology: Topology, config: Mapping[str, Any], kinds: Collection[str], rng: random.Random
     ) -> None:
+        """Choose the log to strike, and the ways to hinder a node that suit `kinds` and the cluster."""
         self._rng = rng
         self._timeouts = get_timeouts(topology, config)
         self._log = choose_log(topology.logs, rng) if topology.logs else None
+        # The controllers are a role of their own, unless their log is the one to strike.
         internal = [log for log in topology.logs if not log.serves_clients]
         self._controllers = internal[0] if internal and self._log not in internal else None
+
         servers = [node for node in topology.founders if node.role != PROGRAM] or topology.founders
         self._servers = f"{servers[0].role}s"
-        peers = sum(node.role == servers[0].role for node in servers)
-        replicas = (self._log and self._log.replicas) or config.get("replication.factor", peers)
-        self._replicas = 3 if self._log in internal else min(peers, replicas)
-        possible = {
+        server_count = sum(node.role == servers[0].role for node in servers)
+        replicas = (self._log and self._log.replicas) or config.get("replication.factor", server_count)
+        self._replicas = 3 if self._log in internal else min(server_count, replicas)
+
+        # A fault on links needs nodes at their other end.
+        has_others = {
             "": len(servers) > 1,
             "replicas": self._replicas > 1,
             "leader": self._replicas > 2,
@@ -183,8 +196,9 @@ class _Builder:
             "services": bool(topology.services),
         }
         self._ways = [
-            way for way in WAYS if way.kind in kinds and (possible[way.others] or not _is_on_links(way))
+            way for way in WAYS if way.kind in kinds and (has_others[way.others] or not _is_on_links(way))
         ]
+
         self._moves: list[Move] = []
         self._active: list[_Active] = []
         self._reaction: _Reaction | None = None
@@ -193,20 +207,23 @@ class _Builder:
         self._elapsed_ms = 0
 
     def draw(self, promotion_share: float) -> list[Move]:
-        rng = self._rng
+        """Return the moves of the episode: some faults, and then the heals of those that are still active."""
+        rng, timeouts = self._rng, self._timeouts
         if promotion_share and self._can_promote() and rng.random() >= 1 - promotion_share:
             self._promote()
         else:
             self._strike_at_random()
         is_single = len(self._moves) == 1
+
+        # Heal all faults but the last, oldest first. If a new leader can be elected, wait for that.
         while len(self._active) > 1:
             self._heal(self._active[0], waits=self._deposed is not None and self._can_elect())
+
         for last in self._active:
             # A node that is cut off keeps its clients, whose timeouts then matter too.
             is_cut = (fault := self._moves[last.move].fault) is not None and fault.kind == "partition"
-            timeouts = self._timeouts
-            hold = timeouts.draw_duration_ms if is_single or is_cut else timeouts.gaps.draw_random_value
-            self._moves.append(Move((), hold(rng), heals=last.move))
+            draw_ms = timeouts.draw_duration_ms if is_single or is_cut else timeouts.gaps.draw_random_value
+            self._moves.append(Move((), draw_ms(rng), heals=last.move))
         return self._moves
 
     def _strike_at_random(self) -> None:
@@ -217,7 +234,7 @@ class _Builder:
             role = self._choose_role() if remaining else "leader"
             self._strike(role, self._choose_way(role, DISABLING_SHARES[role] if remaining else 1.0))
             while remaining and not self._can_elect():
-                self._heal(next(each for each in self._active if each.disables), waits=False)
+                self._heal(next(fault for fault in self._active if fault.disables), waits=False)
 
     def _can_promote(self) -> bool:
         return bool(self._log and self._log.lag_ms) and {REPLICA_CUT, KILL} <= set(self._ways)
@@ -233,7 +250,7 @@ class _Builder:
             self._strike("leader", KILL, waits=False)
 
     def _choose_role(self) -> Role:
-        roles = [each.role for each in self._active]
+        roles = [fault.role for fault in self._active]
         is_possible = {
             "leader": True,
             "follower": len(roles) - roles.count("controller") < self._replicas - 1,
@@ -243,7 +260,7 @@ class _Builder:
         return self._rng.choices(list(ROLE_WEIGHTS), weights)[0]
 
     def _can_elect(self) -> bool:
-        disabled = sum(each.disables and each.role != "controller" for each in self._active)
+        disabled = sum(fault.disables and fault.role != "controller" for fault in self._active)
         needed = 1 if self._log and self._log.lag_ms else self._replicas // 2 + 1
         return self._replicas - disabled >= needed
 
@@ -251,6 +268,9 @@ class _Builder:
         return self._controllers if role == "controller" else self._log
 
     def _strike(self, role: Role, way: Way | None, *, waits: bool | None = None) -> None:
+        """Add a move that starts a fault at a node of this role, unless no `way` suits the role. `waits` is
+        as for `_time_move`.
+        """
         if way is None:
             return
         log = self._get_log(role)
@@ -263,18 +283,27 @@ class _Builder:
             params=self._draw_params(way, log),
             start_when=Condition("restored") if way.kind == "power" else msgspec.UNSET,
         )
-        conditions, delay_ms = self._time_move(waits=True if role == "leader" and self._deposed else waits)
+
+        if role == "leader" and self._deposed:
+            waits = True  # There is no leader to strike until a successor has been elected.
+        conditions, delay_ms = self._time_move(waits=waits)
         self._add(Move(conditions, delay_ms, fault))
-        failover_ms = self._timeouts.failover_ms
-        healable_ms = self._elapsed_ms + failover_ms // 3 * _is_on_links(way)
-        active = _Active(len(self._moves) - 1, role, _disables(way, log), healable_ms)
+
+        least_ms = self._timeouts.failover_ms // 3 if _is_on_links(way) else 0
+        active = _Active(len(self._moves) - 1, role, _disables(way, log), self._elapsed_ms + least_ms)
         self._active.append(active)
-        if active.disables and role != "follower":
-            self._deposed = active if role == "leader" else self._deposed
+        self._predict_reaction(active, log)
+
+    def _predict_reaction(self, fault: _Active, log: ReplicatedLog | None) -> None:
+        """Record how the cluster should react to a new fault, so that the next move can wait for that."""
+        failover_ms = self._timeouts.failover_ms
+        if fault.disables and fault.role != "follower":
+            if fault.role == "leader":
+                self._deposed = fault
             # A new controller needs a failover of its own.
-            self._react("leader-changed", log, failover_ms * (2 if self._lacks_controller(role) else 1))
+            self._react("leader-changed", log, failover_ms * (2 if self._lacks_controller(fault.role) else 1))
         elif self._deposed is None and log and log.lag_ms:
-            self._react("isr-changed", log, min(log.lag_ms, failover_ms) if active.disables else log.lag_ms)
+            self._react("isr-changed", log, min(log.lag_ms, failover_ms) if fault.disables else log.lag_ms)
         elif self._deposed is None:
             self._react("writes", log, failover_ms // 2)
 
@@ -290,7 +319,7 @@ class _Builder:
             self._react("isr-changed" if has_isr else "", self._log, self._timeouts.failover_ms)
 
     def _lacks_controller(self, role: Role) -> bool:
-        return role != "controller" and any(each.role == "controller" for each in self._active)
+        return role != "controller" and any(fault.role == "controller" for fault in self._active)
 
     def _react(self, name: str, log: ReplicatedLog | None, expected_ms: int) -> None:
         is_observable = name == "writes" or (name and log and log.reports_leader)
@@ -309,18 +338,25 @@ class _Builder:
         rng, failover_ms = self._rng, self._timeouts.failover_ms
         if self._reaction is None:
             return (), 0
-        if not (rng.random() < WAIT_PROBABILITY if waits is None else waits):
+        if waits is None:
+            waits = rng.random() < WAIT_PROBABILITY
+
+        if not waits:
+            # Interrupt the reaction at a random time, and leave the rest of it to the next move.
             expected_ms = self._reaction.expected_ms
             delay_ms = LogRange(max(MIN_DELAY_MS, expected_ms / 20), expected_ms).draw_random_value(rng)
             self._reaction = self._reaction._replace(expected_ms=expected_ms - delay_ms)
             return (), delay_ms
+
+        # Wait for the reaction. If the controller is gone too, the leader's successor takes two failovers.
         if self._deposed is not None and self._lacks_controller("leader"):
             self._react("leader-changed", self._log, 2 * failover_ms)
         self._deposed = None
         condition, expected_ms = self._reaction
         delay_ms = LogRange(MIN_DELAY_MS, failover_ms).draw_random_value(rng)
         if condition is None:
-            return (), expected_ms + delay_ms
+            return (), expected_ms + delay_ms  # The cluster does not report this reaction.
+        # Sometimes the move also waits for a few writes after the reaction.
         if condition.condition != "writes" and rng.random() >= 1 - WRITES_PROBABILITY:
             return (condition, self._expect("writes", None, failover_ms // 2)), delay_ms
         return (condition,), delay_ms
@@ -350,18 +386,12 @@ class _Builder:
         return f"one-of({log.followers if log else self._servers}-faulty)"
 
     def _draw_params(self, way: Way, log: ReplicatedLog | None) -> dict[str, Any]:
+        """Return random parameters for a fault that hinders a member of `log` in this way."""
         rng = self._rng
         if not _is_on_links(way):
             return {"torn": rng.choice((False, True))} if way.kind == "power" else {}
-        others = {
-            "": "",
-            "replicas": f"replicas({log.name})"
-            if log and (log.lag_ms or not log.serves_clients)
-            else self._servers,
-            "leader": log.leader if log else f"one-of({self._servers}-faulty)",
-            "controllers": "controllers",
-            "services": "one-of(services)",
-        }[way.others]
+
+        others = self._select_other_end(way, log)
         params: dict[str, Any] = {"to": others} if others else {}
         if way.kind == "slow":
             failover_ms = self._timeouts.failover_ms
@@ -373,6 +403,19 @@ class _Builder:
             "how": rng.choice(("drop", "drop", "hold", "reject")),
             "clients": not others and rng.choice((False, False, True)),
         }
+
+    def _select_other_end(self, way: Way, log: ReplicatedLog | None) -> str:
+        """Return the selector for the far end of the links that a fault affects, or "" for all nodes."""
+        match way.others:
+            case "replicas" if log and (log.lag_ms or not log.serves_clients):
+                return f"replicas({log.name})"
+            case "replicas":
+                return self._servers
+            case "leader":
+                return log.leader if log else f"one-of({self._servers}-faulty)"
+            case "services":
+                return "one-of(services)"
+        return way.others
 
 
 def _is_on_links(way: Way) -> bool:

@@ -93,15 +93,19 @@ class FaultObserver:
         """The schedule positions of the faults that are ending, which includes the restart of their nodes."""
         self.previous: tuple[str, ...] = ()
         """The targets of the latest fault that had any."""
+
         self._cluster = cluster
         self._view = view
         self._ops = ops
         self._trusts_events = trusts_events
         self._notice_ns = (failover_ms + NOTICE_MS) * 1_000_000
         self._roles = RoleTracker(declared_events)
+
         self._ops_read = self._events_read = 0
         self._writing: set[int | str] = set()
+        """The processes that have sent a write since a fault last started or ended."""
         self._active: dict[int, tuple[str, tuple[str, ...]]] = {}
+        """The kind and the targets of each active fault, by its position in the schedule."""
         self._healed: tuple[str, ...] = ()
         self._past_leaders = [self._get_leaders()]
         self._past_in_sync: dict[str, frozenset[str]] = {}
@@ -113,6 +117,7 @@ class FaultObserver:
         self._view.observe(event)
 
     def select(self, function: str, argument: str) -> tuple[str, ...]:
+        """Resolve a selector function that depends on the run's past, or else ask the system's view."""
         match function:
             case "previous":
                 return self.previous
@@ -138,6 +143,8 @@ class FaultObserver:
             for node in targets
             if node in self._cluster.members
         ]
+
+        # Count each client's successes, the acknowledged writes, and those that the disabled nodes missed.
         slots = len(self._cluster.topology.clients)
         for op in self._ops[self._ops_read :]:
             if isinstance(op.process, int) and slots:
@@ -150,6 +157,8 @@ class FaultObserver:
                 self.writes += op.process in self._writing
                 self.missed.update(dict.fromkeys(disabled, 1))
         self._ops_read = len(self._ops)
+
+        # A node that has lost data may have caught up after any of the new events.
         for event in self._cluster.events[self._events_read :]:
             self._roles.observe(event)
             self._review_losses(event.time)
@@ -157,34 +166,45 @@ class FaultObserver:
         self._review_losses(self._cluster.now_ns())
 
     def record_fault_event(self, type: str, f: str, value: Mapping[str, Any]) -> None:
-        """Take note of a history event that starts or ends a fault."""
+        """Update the state of the faults from a history event that starts or ends one."""
         self.update()
         position = value["fault"]
-        targets = tuple(value.get("targets") or ())
         is_start = f in fault_kinds()
+
+        # Conditions count only the operations since the latest of these events.
         self.writes = 0
         self._writing.clear()
         self.served.clear()
+
         if type == "invoke":
-            self._past_in_sync = self._get_in_sync_sets("")
-            if is_start:
-                self._past_leaders.append(self._get_leaders())
-                self._skip_log_lines()
-                if isinstance(get_fault_kind(f), AdminAction):
-                    self.admin_actions.add(position)
-            elif ended := self._active.pop(position, None):
-                self._healed = ended[1]
-                self.starting.add(position)
+            self._record_invocation(position, f, is_start=is_start)
             return
+
         self.starting.discard(position)
         self.admin_actions.discard(position)
+        targets = tuple(value.get("targets") or ())
         if not is_start:
-            for node in targets:
-                loss = self.losses.get(node)
-                if loss is not None and loss.restarted_ns is None and self._cluster.running(node):
-                    loss.restarted_ns = self._cluster.now_ns()
+            self._record_restarts(targets)
         elif type == "ok" and not get_fault_kind(f).is_background(value.get("params", {})):
             self._record_start(position, f, targets)
+
+    def _record_invocation(self, position: int, f: str, *, is_start: bool) -> None:
+        """Remember the state just before a fault starts or ends, so that conditions can detect a change."""
+        self._past_in_sync = self._get_in_sync_sets("")
+        if is_start:
+            self._past_leaders.append(self._get_leaders())
+            self._skip_log_lines()
+            if isinstance(get_fault_kind(f), AdminAction):
+                self.admin_actions.add(position)
+        elif ended := self._active.pop(position, None):
+            _, self._healed = ended
+            self.starting.add(position)
+
+    def _record_restarts(self, nodes: Iterable[str]) -> None:
+        for node in nodes:
+            loss = self.losses.get(node)
+            if loss is not None and loss.restarted_ns is None and self._cluster.running(node):
+                loss.restarted_ns = self._cluster.now_ns()
 
     def _record_start(self, position: int, kind: str, targets: tuple[str, ...]) -> None:
         if not get_fault_kind(kind).changes_cluster:
@@ -203,6 +223,7 @@ class FaultObserver:
                 del self.losses[node]
 
     def _review_losses(self, now_ns: int) -> None:
+        """Forget the loss of each node that has left the cluster, or whose events show it caught up."""
         for node, loss in list(self.losses.items()):
             if node not in self._cluster.members:
                 del self.losses[node]

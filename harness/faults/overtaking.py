@@ -25,24 +25,27 @@ class Overtaking(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def find_overtakings(history: History, faults: Sequence[Fault]) -> list[Overtaking]:
-    """Return each fault that overtook the end of others, with the latest of them."""
+    """Return each fault that began while an earlier one was still active, although the schedule had that one
+    end first. If there are several such earlier faults, the record names the latest.
+    """
     positions = {op.index: op.value.get("fault") for op in history.injected_faults}
     intervals = [
         (position, interval)
         for interval in find_fault_intervals(history)
         if (position := positions[interval.index]) in range(len(faults)) and not faults[position].scenario
     ]
+
     overtakings = []
     for position, interval in intervals:
         overtaken = [
             Overtaking(
                 fault=position,
                 start_s=round(interval.earliest_start / 1e9, 3),
-                earlier=place,
+                earlier=other_position,
                 earlier_start_s=round(other.earliest_start / 1e9, 3),
             )
-            for place, other in intervals
-            if _is_scheduled_before(faults[place], faults[position])
+            for other_position, other in intervals
+            if _is_scheduled_before(faults[other_position], faults[position])
             and _outlasts(other, interval.earliest_start)
         ]
         overtakings += overtaken[-1:]

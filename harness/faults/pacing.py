@@ -56,6 +56,8 @@ class Pacer:
         self._waiter = waiter
         self._loop = asyncio.get_running_loop()
         self._began_s = self._loop.time()
+
+        # Each start or end that has conditions is a gate, which all later starts and ends must follow.
         gates = {
             (position, edge): _Gate(_get_order(position, fault, edge), conditions)
             for position, fault in enumerate(faults)
@@ -95,6 +97,7 @@ class Pacer:
         await self._pass_gate(position, fault, "end")
 
     async def _follow_gates(self, position: int, fault: Fault, edge: Edge) -> None:
+        """Wait until the earlier gates have opened, and then for as long as they delayed the schedule."""
         order, start, delay_s = _get_order(position, fault, edge), _get_order(position, fault, "start"), 0.0
         for gate in self._gates.values():
             if gate.order >= order:
@@ -109,9 +112,12 @@ class Pacer:
             await asyncio.sleep(left_s)
 
     async def _pass_gate(self, position: int, fault: Fault, edge: Edge) -> bool:
-        gate = self._gates.get((position, edge)) or _Gate(
-            (0, position, False), dict(_list_edges(fault))[edge]
-        )
+        """Wait for the conditions of a fault's start or end, one after another, and then let the later faults
+        continue. Return False if a condition has timed out and says to skip the fault or to stop.
+        """
+        # A start or end that holds up no other fault gets a gate of its own, whose order does not matter.
+        conditions = fault.start_conditions if edge == "start" else fault.end_conditions
+        gate = self._gates.get((position, edge)) or _Gate((0, position, False), conditions)
         try:
             for condition in gate.conditions:
                 assert self._waiter is not None, "a schedule with conditions has an observer"
@@ -120,12 +126,15 @@ class Pacer:
                 if self._waiter.holds_now(condition, position):
                     await self._delay(gate, condition)
                     continue
+
                 gate.is_waiting = True
                 if CONDITIONS[condition.condition].awaits_recovery:
+                    # Let the active faults end on time, because they may be what prevents the recovery.
                     gate.awaits_recovery = True
                     gate.reached.set()
                 wait = Wait(fault=position, kind=fault.kind, edge=edge, condition=condition.condition)
                 await self._wait(self._waiter, condition, wait)
+
                 self.is_stopped |= wait.outcome == "stop"
                 if wait.outcome in ("skip", "stop"):
                     return False

@@ -57,7 +57,7 @@ class TickedInjector(Injector):
     async def run(
         self, scenarios: Callable[[], Awaitable[None]] | None = None, *, paces_all: bool = False
     ) -> None:
-        """Tick until `end_ms`."""
+        """Start and end the faults that are due at each tick, until `end_ms`. The arguments are ignored."""
         start_s = self._loop.time()
         self.pacer.start_clock()
         try:

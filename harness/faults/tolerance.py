@@ -58,12 +58,15 @@ class Tolerance:
         return [cost.setting for cost in self._system.get_permitted_anomalies(self._config, strain)]
 
     def record_loss(self, time: int, targets: Sequence[str], losses: Mapping[str, DataLoss]) -> None:
-        """Take note that `targets` have lost data. `losses` has all nodes that lack data, including them."""
+        """Set `exceeded` if more nodes lack data than the configuration must tolerate, now that `targets`
+        have lost theirs. `losses` has all nodes that lack data, including them.
+        """
         hit = [node for node in self._nodes if node in losses and node in targets]
         earlier = [node for node in self._nodes if node in losses and node not in targets]
         limit = self.get_limit({losses[node].kind for node in (*hit, *earlier)})
         if limit is None or not hit:
             return
+
         # One fault that exceeds the limit by itself, as `power-all` does, is a test of the durability
         # settings.
         self._is_deliberate |= len(hit) > limit
@@ -95,9 +98,9 @@ def blame_schedule(
 
     def reassign(anomaly: Anomaly) -> Anomaly:
         setting = anomaly.permitted_by
-        is_open = setting.setting in excess.settings if setting else anomaly.blame is Blame.SERVER
+        may_be_due = setting.setting in excess.settings if setting else anomaly.blame is Blame.SERVER
         is_earlier = bool(anomaly.ops) and max(anomaly.ops) < first_index
-        if not is_open or is_earlier or anomaly.proof or anomaly.allowed:
+        if not may_be_due or is_earlier or anomaly.proof or anomaly.allowed:
             return anomaly
         data = anomaly.data | {TOLERANCE_EXCEEDED: excess.description}
         return msgspec.structs.replace(anomaly, blame=Blame.HARNESS, permitted_by=None, data=data)

@@ -113,6 +113,7 @@ class AtRequest(FaultKind):
         return Evidence(None, "the fault takes effect when the request is sent")
 
     async def end(self, fault: ActiveFault, targets: Sequence[str], links: Sequence[Link]) -> Evidence:
+        """Disarm the fault, report whether a request met it, and restart any service that it killed."""
         tap = _get_tap(fault)
         # Disarming would let a victim go on that has not been killed yet.
         if fault.memory is None or fault.memory.killing is None:
@@ -120,10 +121,13 @@ class AtRequest(FaultKind):
         strike: _Strike | None = fault.memory
         if strike is None:
             return Evidence(True, tap.obstacle or "the request was not sent", felt=False)
+
         names = {"label": fault.params["label"], "client": strike.client, "server": strike.server}
         detail = EFFECTS[fault.params["action"]].format(**names)
         if strike.killing is None:
             return Evidence(True, detail, felt=True)
+
+        # Wait for the kill to finish. The victim restarts only if no other fault keeps it down.
         claims = fault.site.faults_affecting("down", strike.victim)
         try:
             killed = await strike.killing

@@ -52,11 +52,12 @@ class Clock(FaultKind):
         return "the clock{plural} of {who} {mode}{s}" + (" by {offset_ms} ms" if params["offset_ms"] else "")
 
     def get_label_template(self, params: Mapping[str, Any]) -> str:
+        """Return a short label that says how the clock is changed, such as `clock of b1 set back by 5 s`."""
         offset_ms, rate = params["offset_ms"], params["rate"]
-        if params["mode"] not in MODES or not all(
-            isinstance(value, int | float) for value in (offset_ms, rate)
-        ):
+        has_numbers = all(isinstance(value, int | float) for value in (offset_ms, rate))
+        if params["mode"] not in MODES or not has_numbers:
             return super().get_label_template(params)  # A stored history can hold any value.
+
         amount = format_duration(abs(offset_ms))
         speed = f"{100 * abs(rate):.3g} % {'slow' if rate < 0 else 'fast'}"
         shift = f"set {'back' if offset_ms < 0 else 'ahead'} by {amount}"
@@ -81,6 +82,7 @@ class Clock(FaultKind):
         evidence = combine_fault_effect_evidence(
             [await self.inject_at(fault, target, skew) for target, skew in skews.items()]
         )
+
         if mode == "strobe":
             fault.memory = asyncio.ensure_future(self._reset_periodically(fault, skews, to_and_fro=True))
         elif mode == "sawtooth":

@@ -99,24 +99,28 @@ class Corruption(FaultKind):
         return await super().begin(fault)
 
     async def inject_at(self, fault: ActiveFault, node: str, wanted: Any) -> Evidence:
+        """Stop the node, damage one of its files, and restart it. From now on, its exit is not an error."""
         cluster = fault.cluster
         files = fault.cluster.get_data_files(node)
         if _is_held_by_another_fault(fault, node) or not cluster.running(node):
             return Evidence(False, f"{node} was down or paused, so its files were not damaged")
+
         fault.site.faults_affecting("excused", node)[fault.position] = None
         damage = fault.memory[node] = Damage()
         if fault.params["graceful"] and "stop" in cluster.capabilities:
             await cluster.leave(node, patience_ms=SHUTDOWN_TIMEOUT_MS)
         else:
             await cluster.kill(node)
+
         try:
             evidence = await self.damage(fault, node, files)
             damage.file = next(iter(evidence.files), None)
             return evidence
         finally:
             await fault.restart(node)
+            # The node may refuse to start, so its start is watched here, and not awaited by the injector.
             damage.starting = [
-                asyncio.ensure_future(_watch_start(fault, node, each)) for each in fault.starting
+                asyncio.ensure_future(_watch_start(fault, node, start)) for start in fault.starting
             ]
             fault.starting.clear()
 
@@ -124,14 +128,17 @@ class Corruption(FaultKind):
         """Repair the node if it has exited. Otherwise the damage lingers until the end of the run."""
         await fault.cluster.get_data_files(node).discard_copy(_name_copy(OLD, fault))
         damage = fault.memory.get(node)
+        # If no file was damaged, the node must start like any other.
         if damage is None or damage.file is None:
             fault.starting += damage.starting if damage else ()
             await self._release(fault, node)
             return Evidence(True)
+
         if damage.starting:
             await asyncio.wait(damage.starting, timeout=START_WAIT_S)
         if _has_exited(fault, node):
             return await self._repair_and_restart(fault, node)
+
         damage.has_served = damage.has_served or all(start.done() for start in damage.starting)
         # Only the latest copy is kept, or a long run would fill the disk with copies.
         if earlier := fault.site.lingering.pop((self.name, node), None):

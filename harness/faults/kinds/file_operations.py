@@ -63,6 +63,9 @@ class _AtOperation(FaultKind):
     """The operations that `any` stands for."""
 
     def _build_trigger(self, fault: ActiveFault, **effect: Any) -> Trigger:
+        """Return the trigger that chooses the file operation. If the fault names neither an operation nor
+        files, it prefers a pair of operation and kind of file that no earlier fault or run has tried.
+        """
         params = fault.params
         tried = None
         if params["operation"] == ANY and not params["files"]:
@@ -132,13 +135,15 @@ class KillAtFile(_AtOperation):
         return Evidence(True, "armed")
 
     async def _crash(self, fault: ActiveFault, node: str, hit: Hit) -> None:
+        """Crash the node that has reached the file operation, and disarm the other targets."""
         async with fault.site.lock:
             if fault.over or fault.kind is not self:
-                return
+                return  # The fault has ended, or another target was first.
             self._record_hit(fault, hit)
             other_targets = [other for other in fault.targets if other != node]
             delay_ms = fault.params["delay_ms"]
             when = f"{delay_ms:g} ms after" if delay_ms else f"just {fault.params['when']}"
+
             # From here on, the fault is an ordinary crash of the node that reached the operation.
             kind = fault_kinds()[self.becomes]
             fault.kind = kind
@@ -146,9 +151,11 @@ class KillAtFile(_AtOperation):
             fault.params = kind.resolve_params({})
             value = fault.start_event_value | {"targets": [node], "files": [_describe_file(node, hit)]}
             fault.site.record("invoke", kind.name, fault.start_event_value)
+
             try:
                 await self._disarm(fault, other_targets)
                 evidence = await kind.begin(fault)
+                # Disarming lets the operation continue, so the node must be dead first.
                 await self._disarm(fault, [node])
             except Exception as error:
                 fault.site.record("info", kind.name, value | {"verified": None, "detail": repr(error)})
@@ -232,6 +239,9 @@ class DiskError(_AtOperation):
             raise UserError(f'{self.name}: only a write can fill the disk: add "operation": "write"')
 
     async def begin(self, fault: ActiveFault) -> Evidence:
+        """Arm each target's disk to fail one operation. `fault.memory` maps the nodes that met it to the
+        error.
+        """
         hits: dict[str, _Error] = {}
         fault.memory = hits
 
@@ -259,11 +269,14 @@ class DiskError(_AtOperation):
         await disk.disarm(fault.position)
         if node not in fault.memory:
             return Evidence(True, f"{node} did not reach the operation", felt=False)
+
         hit = fault.memory[node].hit
         effect = "filled the disk of" if fault.params["error"] == "ENOSPC" else "failed on"
         detail = f"{_describe_hit(hit)} {effect} {node}"
         if hit.operation == "fsync" and fault.params["evict"] == "end":
             detail += f", and {await disk.evict()} unwritten bytes were evicted"
+
+        # A node that survives the error is restarted too, either now or before the final reads.
         if fault.params["await_exit"]:
             await cast(HasDiskLayer, fault.cluster).wait_for_exit(node)
         if not fault.params["restart"]:

@@ -180,6 +180,8 @@ async def _remove_nodes_from_cluster(fault: ActiveFault, nodes: Sequence[str]) -
         if node not in fault.cluster.members:
             evidence.append(_removed_node_evidence(node))
             continue
+
+        # If a node exits by itself once it has been removed, that exit must not count as a crash.
         excuses = fault.site.faults_affecting("excused", node)
         if fault.system.exits_when_removed:
             excuses[fault.position] = None
@@ -189,6 +191,7 @@ async def _remove_nodes_from_cluster(fault: ActiveFault, nodes: Sequence[str]) -
             result = combine_fault_effect_evidence([result, await fault.cluster.retire(node)])
         if fault.system.exits_when_removed:
             del excuses[fault.position]
+            # The node has exited, although it should still be running.
             if fault.site.pop_pending_node_restart(node):
                 result = combine_fault_effect_evidence([result, await fault.cluster.restart(node)])
         evidence.append(result)

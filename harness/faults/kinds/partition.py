@@ -82,6 +82,7 @@ class Partition(FaultKind):
     ends = "the network around {who} is healed"
 
     def get_start_template(self, params: Mapping[str, Any]) -> str:
+        """Return the sentence that describes the start of this partition in a timeline, with placeholders."""
         how = HOW.get(params["how"], "")
         one_way = ONE_WAY.get(params["direction"], "")
         if params["to"]:
@@ -190,33 +191,33 @@ def get_links_cut_by_partition(
     are ignored. To the nodes, a proxy is a client host.
     """
     shape = params.get("shape", "isolate")
-    direction = params.get("direction", "both")
     nodes = [node.name for node in topology.founders if node.name not in topology.client_names]
-    servers = [name for name in targets if name in nodes]
-    others = [name for name in targets if name in (*topology.client_names, *topology.service_names)]
     clients = (*topology.proxies, *topology.client_names)
     links: list[Link] = []
+
+    def cut(hosts: Sequence[str], others: Sequence[str]) -> None:
+        links.extend(get_network_links_between_hosts(hosts, others, params.get("direction", "both")))
+
+    # The shape applies to the targets that are nodes.
+    servers = [name for name in targets if name in nodes]
     match shape:
         case "isolate":
             for target in servers:
-                links += get_network_links_between_hosts(
-                    [target], [n for n in nodes if n != target], direction
-                )
+                cut([target], [name for name in nodes if name != target])
         case "halves":
             servers, rest = _split_nodes_into_two_sides(servers, nodes, rng)
-            links += get_network_links_between_hosts(servers, rest, direction)
+            cut(servers, rest)
         case "sides":
             servers, rest = _split_nodes_into_two_sides(servers, nodes, rng)
-            near, far = clients[::2], clients[1::2]
-            links += get_network_links_between_hosts(servers, [*rest, *far], direction)
-            links += get_network_links_between_hosts(near, rest, direction)
+            near_clients, far_clients = clients[::2], clients[1::2]
+            cut(servers, [*rest, *far_clients])
+            cut(near_clients, rest)
         case "peers":
             for target in servers:
                 role = topology.get_node(target).role
-                peers = [n.name for n in topology.founders if n.role == role and n.name not in servers]
-                links += get_network_links_between_hosts([target], peers, direction)
+                cut([target], [n.name for n in topology.founders if n.role == role and n.name not in servers])
         case "clients":
-            links += get_network_links_between_hosts(servers, clients, direction)
+            cut(servers, clients)
         case "bridge":
             links += _bridge_cuts(servers, nodes, rng)
         case "ring":
@@ -224,12 +225,13 @@ def get_links_cut_by_partition(
         case _:
             raise AssertionError(shape)
     if params.get("clients", False):
-        links += get_network_links_between_hosts(servers, clients, direction)
+        cut(servers, clients)
     if shape in ("isolate", "halves", "sides"):
-        links += get_network_links_between_hosts(servers, topology.dependencies, direction)
-    links += get_network_links_between_hosts(others, nodes, direction)
-    isolated = [name for name in others if name in topology.client_names]
-    links += get_network_links_between_hosts(isolated, topology.proxies, direction)
+        cut(servers, topology.dependencies)
+
+    # Any other target is isolated, whatever the shape.
+    cut([name for name in targets if name in (*topology.client_names, *topology.service_names)], nodes)
+    cut([name for name in targets if name in topology.client_names], topology.proxies)
     return tuple(dict.fromkeys(links))
 
 
@@ -264,8 +266,10 @@ def _get_links_cut_by_ring_partition(targets: Sequence[str], rng: random.Random)
     ring = rng.sample(list(targets), count)
     if count == 3:
         return get_network_links_between_hosts(ring[:1], ring[2:], "both")
+
+    # A node and its `reach` nearest neighbours on each side are the smallest such window with a majority.
     majority = count // 2 + 1
-    reach = (majority + 1) // 2 if majority % 2 == 0 else majority // 2
+    reach = majority // 2
     links: list[Link] = []
     for i, node in enumerate(ring):
         for j, other in enumerate(ring):

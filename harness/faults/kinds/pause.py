@@ -35,6 +35,7 @@ class Pause(FaultKind):
         return evidence
 
     async def undo_at(self, fault: ActiveFault, node: str) -> Evidence:
+        """Resume the node, unless another fault still pauses it. A node that is gone counts as resumed."""
         claims = fault.site.faults_affecting("paused", node)
         if fault.position not in claims:
             return Evidence(True, f"{node} was down, or was restarted meanwhile")
@@ -43,6 +44,7 @@ class Pause(FaultKind):
             return Evidence(True, f"{node} is still paused by another fault")
         if fault.site.faults_affecting("down", node):
             return Evidence(True, f"{node} was killed meanwhile")
+
         evidence = await fault.cluster.resume(node)
         if node in fault.cluster.topology.clients and not evidence.verified:
             return Evidence(True, f"{node} was replaced meanwhile")
