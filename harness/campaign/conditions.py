@@ -57,10 +57,13 @@ class GateTest(TestDefinition, frozen=True, kw_only=True):
         return msgspec.structs.replace(super().to_run_spec(seed), limits=limits or msgspec.UNSET)
 
     def parse_limits(self) -> list[Limit]:
-        """Return the limits. Raises `UserError` for an invalid condition."""
+        """Return the limits on loss and outages. `max_outage` applies to writes and to reads unless they have
+        limits of their own. Raises `UserError` for an invalid condition.
+        """
         if self.fail_on_not_shown and self.workload in registry.list_names("front_ends"):
             raise UserError("fail-on-not-shown: chaos does not know your application's settings: remove it")
         limits = [] if self.max_loss is None else [_parse_loss(str(self.max_loss).strip())]
+
         both = None if self.max_outage is None else _parse_seconds(self.max_outage, "max-outage")
         if self.max_write_outage is not None:
             limits.append(Limit("writes", _parse_seconds(self.max_write_outage, "max-write-outage")))

@@ -104,7 +104,7 @@ def apply_options_to_test(
     bugs are extended, not replaced.
 
     Relative paths are resolved against `folder`. An unknown name raises `UserError` with the location `at`
-    and the closest valid name.
+    and the closest valid name. `kind` is the message's word for a name: `key` or `option`.
     """
     return with_merged_fields(start, parse_test_options(given, type(start), at=at, folder=folder, kind=kind))
 
@@ -132,57 +132,62 @@ def parse_test_options(
     kind: str = "key",
     without: Container[str] = (),
 ) -> dict[str, Any]:
-    """Parse user-supplied options into a mapping from field name to value. Fields in `without` are not
-    accepted.
+    """Convert the user's options, in any of their spellings, to values for the fields of the class `of`.
+
+    Fields in `without` are not accepted. `at`, `folder` and `kind` are as for `apply_options_to_test`.
     """
+    accepted = [field for field in list_user_settable_spec_fields(of) if field.name not in without]
+    by_name = {name: field for field in accepted for name in field.names}
+
     found: dict[str, Any] = {}
-    sensible = [field for field in list_user_settable_spec_fields(of) if field.name not in without]
-    by_name = {name: field for field in sensible for name in field.names}
     for name, value in given.items():
         plain = name.removeprefix("--").replace("_", "-")
         field = by_name.get(plain)
         if field is None:
-            known = [f.key.replace("-", "_") if kind == "option" else f.key for f in sensible]
+            known = [f.key.replace("-", "_") if kind == "option" else f.key for f in accepted]
             error = make_unknown_name_error(kind, name, known)
             raise UserError(f"{at}: {error}" if at else str(error))
+
+        place = f"{at}.{name}" if at else name
         if field.name in found:
-            raise UserError(
-                f"{at}{'.' * bool(at)}{name}: this option is given twice under different names: "
-                "remove one of them"
-            )
+            raise UserError(f"{place}: this option is given twice under different names: remove one of them")
         if value is not None:
-            place = f"{at}.{name}" if at else name
-            own = plain == field.name.replace("_", "-")
-            found[field.name] = convert_config_data_to_type(
-                _parse_option_value(field, value, place, own, folder), field.type, place
-            )
+            is_field_name = plain == field.name.replace("_", "-")
+            parsed = _parse_option_value(field, value, place, is_field_name, folder)
+            found[field.name] = convert_config_data_to_type(parsed, field.type, place)
     return found
 
 
-def _parse_option_value(field: Field, value: Any, place: str, own: bool, folder: Path) -> Any:
-    """Convert the user's value for a test option to the type of the option's field. If `own` is true, the
-    user gave the field's internal name, so unit suffixes are not parsed.
+def _parse_option_value(field: Field, value: Any, place: str, is_field_name: bool, folder: Path) -> Any:
+    """Convert a value from the form in which users write it, such as a path or `5s`, to that of its field.
+
+    `is_field_name` is true if the user gave the field's own name, such as `time_limit_ms`, whose value has no
+    unit. `place` locates the option in error messages.
     """
-    if field.name == "schedule" and isinstance(value, (str, Path)):
-        return store.read_fault_schedule(folder / value)
-    if field.name == "settings" and isinstance(value, Mapping):
-        return dict(_flatten_settings(value))
-    if field.name == "nemesis" and isinstance(value, (str, list, tuple)):
-        return normalize_nemesis_names(
-            value if isinstance(value, str) else convert_config_data_to_type(value, list[str], place)
-        )
-    if field.name == "system" and isinstance(value, (str, Path)):
-        return _resolve_adapter_file_path(str(value), folder)
-    if field.name == "driver" and isinstance(value, str) and value and folder != Path():
-        return anchor_command(str(value), folder)
-    if field.name == "driver" and isinstance(value, Path):
-        return shlex.quote(str((folder / value).absolute()))
-    if field.name == "seed" and isinstance(value, str):
-        return _parse_seed(value, place)
-    if field.name == "rate" and isinstance(value, (str, float)):
-        return _parse_rate(value, place)
-    if isinstance(value, Schedule) or own:
+    match field.name, value:
+        case "schedule", str() | Path():
+            return store.read_fault_schedule(folder / value)
+        case "settings", Mapping():
+            return dict(_flatten_settings(value))
+        case "nemesis", str():
+            return normalize_nemesis_names(value)
+        case "nemesis", list() | tuple():
+            return normalize_nemesis_names(convert_config_data_to_type(value, list[str], place))
+        case "system", str() | Path():
+            return _resolve_adapter_file_path(str(value), folder)
+        case "driver", str() if value and folder != Path():
+            return anchor_command(str(value), folder)
+        case "driver", Path():
+            return shlex.quote(str((folder / value).absolute()))
+        case "seed", str():
+            return _parse_seed(value, place)
+        case "rate", str() | float():
+            return _parse_rate(value, place)
+
+    if isinstance(value, Schedule) or is_field_name:
         return value
+
+    # The other spellings take a duration with a unit, `KEY=VALUE` pairs, or one item in place of a list.
     if field.name.endswith("_ms"):
         return parse_duration_ms(str(value), place)
     if field.name == "settings":

@@ -28,6 +28,8 @@ from .process_pool import After, ProcessPool
 from .runs import RunLine
 
 T = TypeVar("T")
+_Pending = dict[str, tuple[Spec, list[T]]]
+"""The runs that have been submitted and have not finished, each with the tags that await its result."""
 NOT_STARTED = "a cluster did not start"
 BUDGET_SPENT = "the budget is spent"
 
@@ -127,16 +129,18 @@ class Engine:
         self._root = root
         self._after = after
         self._reaching = reaching
-        self.journal = journal
-        self.budget = budget or Budget()
-        self.interrupted = False
-        """True if Ctrl-C stopped the campaign. The results are then partial, and no further runs start."""
-        self.fail_fast = fail_fast
-        self.has_failed_fast = False
-        self._has_left_runs = False
         self._is_search = is_search
         self._checks_blame = checks_blame
+        self.journal = journal
+        self.budget = budget or Budget()
+        self.fail_fast = fail_fast
         self.start_errors = start_errors
+
+        self.interrupted = False
+        """True if Ctrl-C stopped the campaign. The results are then partial, and no further runs start."""
+        self.has_failed_fast = False
+        self._has_left_runs = False
+        """True if the budget has left out some of the work."""
         self._has_results = False
 
     def owns(self, folder: str | None) -> bool:
@@ -197,74 +201,99 @@ class Engine:
         journal.
         """
         journal = None if anew else self.journal
-        waiting: dict[str, tuple[Spec, list[T]]] = {}
-        numbers = count()
-        after = with_controls(after or self._after) if self._checks_blame else after or self._after
+        after = after or self._after
+        if self._checks_blame:
+            after = with_controls(after)
 
-        def iter_pending_specs() -> Iterator[tuple[str, Spec] | None]:
-            left = iter(asked)
-            # A run that is repeated `anew` examines the failure.
-            while not (self.interrupted or (self.has_failed_fast and not anew)):
-                # A queued run would start even after a failure, or after the budget is spent.
-                may_queue = not self.fail_fast and (self._is_search or self.budget.can_predict)
-                if not may_queue and len(waiting) >= getattr(self._where, "cores", math.inf):
-                    yield None
-                    continue
-                try:
-                    one = next(left)
-                except StopIteration:
-                    return
-                if one is None:
-                    yield None
-                    continue
-                name, spec = one
-                wanted = str(next(numbers)) if journal is None else hash_run_spec_and_chaos_version(spec)
-                known = None if journal is None else journal.get(wanted)
-                if known is not None:
-                    self._has_results = True
-                    hear(name, known)
-                elif self.budget.is_exhausted:
-                    self._has_left_runs = True
-                    return
-                elif wanted in waiting:
-                    waiting[wanted][1].append(name)
-                else:
-                    waiting[wanted] = (spec, [name])
-                    self.budget.runs += 1
-                    yield wanted, spec
-
-        def skip_run(key: str, error: StartError) -> None:
-            assert self.start_errors is not None and isinstance(self._where, ProcessPool)
-            spec, _ = waiting.pop(key)
-            self.start_errors.append(StartError(f"seed {spec.seed} was not run: {error}"))
-            if not self._has_results and (not waiting or len(self.start_errors) >= self._where.cores):
-                raise error
-
-        stack = contextlib.ExitStack()
-        if self.start_errors is not None and isinstance(self._where, ProcessPool):
-            stack.enter_context(self._where.catch_start_errors(skip_run))
+        pending: _Pending[T] = {}
+        new_specs = self._iter_new_specs(asked, hear, pending, journal, anew=anew)
         try:
-            for done, run in self._where.run(iter_pending_specs(), self._root, after, cut_short is not None):
-                spec, names = waiting.pop(done)
-                if run.interrupted:
-                    (cut_short or delete_run_directory)(run)
-                    continue
-                self._has_results = True
-                self.budget.record_run_duration(run.wall_seconds)
-                if not self._reaching:
-                    run = msgspec.structs.replace(run, reached={})
-                if journal is not None:
-                    journal.add(spec, run)
-                for name in names:
-                    hear(name, run)
+            with self._skip_start_errors(pending):
+                for key, run in self._where.run(new_specs, self._root, after, cut_short is not None):
+                    spec, tags = pending.pop(key)
+                    if run.interrupted:
+                        (cut_short or delete_run_directory)(run)
+                        continue
+                    run = self._record_result(spec, run, journal)
+                    for tag in tags:
+                        hear(tag, run)
         except KeyboardInterrupt:
             self.interrupted = True
         except UserError as error:
             if journal is None or journal.resume_instructions is None:
                 raise
             raise UserError(f"{error}; finished runs are kept: {journal.resume_instructions}") from None
-        finally:
-            stack.close()
+
+    def _iter_new_specs(
+        self,
+        asked: Iterable[tuple[T, Spec] | None],
+        hear: Callable[[T, RunLine], None],
+        pending: _Pending[T],
+        journal: Journal | None,
+        *,
+        anew: bool,
+    ) -> Iterator[tuple[str, Spec] | None]:
+        """Yield each specification that must be executed, with its key in `pending`, until the series stops.
+        None makes the executor wait for a run. A result that the journal already has goes straight to `hear`.
+        """
+        requests, numbers = iter(asked), count()
+        # A run that is repeated `anew` examines a failure, so it may start after one.
+        while not (self.interrupted or (self.has_failed_fast and not anew)):
+            try:
+                request = next(requests) if self._may_submit(len(pending)) else None
+            except StopIteration:
+                return
+            if request is None:
+                yield None
+                continue
+
+            # With a journal, equal specifications have the same key, and so share one run.
+            tag, spec = request
+            key = str(next(numbers)) if journal is None else hash_run_spec_and_chaos_version(spec)
+            if journal is not None and (recorded := journal.get(key)) is not None:
+                self._has_results = True
+                hear(tag, recorded)
+            elif self.budget.is_exhausted:
+                self._has_left_runs = True
+                return
+            elif key in pending:
+                _, tags = pending[key]
+                tags.append(tag)
+            else:
+                pending[key] = (spec, [tag])
+                self.budget.runs += 1
+                yield key, spec
+
+    def _may_submit(self, pending_count: int) -> bool:
+        """Return True if a core is free, or if another run may wait in the executor's queue."""
+        # A queued run would start even after a failure, or after the budget is spent.
+        may_queue = not self.fail_fast and (self._is_search or self.budget.can_predict)
+        return may_queue or pending_count < getattr(self._where, "cores", math.inf)
+
+    def _skip_start_errors(self, pending: _Pending[T]) -> contextlib.AbstractContextManager[None]:
+        """Return a context in which a run whose cluster does not start is only added to `start_errors`."""
+        errors, pool = self.start_errors, self._where
+        if errors is None or not isinstance(pool, ProcessPool):
+            return contextlib.nullcontext()
+
+        def skip_run(key: str, error: StartError) -> None:
+            spec, _ = pending.pop(key)
+            errors.append(StartError(f"seed {spec.seed} was not run: {error}"))
+            # If the first runs all fail this way, the later ones are unlikely to start either.
+            if not self._has_results and (not pending or len(errors) >= pool.cores):
+                raise error
+
+        return pool.catch_start_errors(skip_run)
+
+    def _record_result(self, spec: Spec, run: RunLine, journal: Journal | None) -> RunLine:
+        """Record a finished run in the budget and in the journal, and return its result as it is stored."""
+        self._has_results = True
+        self.budget.record_run_duration(run.wall_seconds)
+        if not self._reaching:
+            run = msgspec.structs.replace(run, reached={})
+        if journal is not None:
+            journal.add(spec, run)
+        return run
 
 
 def delete_run_directory(run: RunLine) -> None:

@@ -96,34 +96,41 @@ class DaskExecutor:
         after: After | None = None,
         orderly: bool = True,
     ) -> Iterator[tuple[T, RunLine]]:
-        left = iter(asked)
+        """Execute the runs in small batches on Dask's workers, and yield (tag, result) as each batch
+        finishes.
+        """
+        requests = iter(asked)
         waiting: dict[Any, list[T]] = {}
         finished = self._dask.as_completed(loop=self._client.loop)
-        room = 2 * max(1, sum(self._client.nthreads().values()))
+        max_tasks = 2 * max(1, sum(self._client.nthreads().values()))
 
         def submit_runs_to_dask() -> None:
             """Submit batches of runs to the Dask cluster until the limit of pending tasks is reached."""
-            while len(waiting) < room:
-                chunk = [one for one in takewhile(bool, islice(left, RUNS_PER_TASK)) if one]
-                if not chunk:
+            while len(waiting) < max_tasks:
+                # A None ends the batch, because later requests depend on a result.
+                batch = [request for request in takewhile(bool, islice(requests, RUNS_PER_TASK)) if request]
+                if not batch:
                     return
-                specs = [msgspec.json.encode(spec) for _, spec in chunk]
-                words = [str(root or ""), "" if after is None else f"{after.__module__}:{after.__qualname__}"]
-                future = self._client.submit(run_specs_in_subprocess, specs, words, pure=False)
-                waiting[future] = [name for name, _ in chunk]
+                specs = [msgspec.json.encode(spec) for _, spec in batch]
+                arguments = [
+                    str(root or ""),
+                    "" if after is None else f"{after.__module__}:{after.__qualname__}",
+                ]
+                future = self._client.submit(run_specs_in_subprocess, specs, arguments, pure=False)
+                waiting[future] = [tag for tag, _ in batch]
                 finished.add(future)
 
         try:
             submit_runs_to_dask()
             while waiting:
                 future = next(finished)
-                names = waiting.pop(future)
+                tags = waiting.pop(future)
                 try:
                     lines = future.result()
                 except (OSError, RuntimeError, self._dask.KilledWorker, CancelledError) as error:
                     raise UserError(f"a Dask worker failed: {error}") from None
-                for name, line in zip(names, lines, strict=True):
-                    yield name, msgspec.json.decode(line, type=RunLine)
+                for tag, line in zip(tags, lines, strict=True):
+                    yield tag, msgspec.json.decode(line, type=RunLine)
                 submit_runs_to_dask()
         finally:
             for future in waiting:

@@ -142,11 +142,15 @@ class Expectation(msgspec.Struct, frozen=True):
         implied = {name for cause in causes for name in (corollaries or {}).get(cause, ())}
         unexpected = self.find_unexpected_anomalies(set(found) - implied)
         missing = self.find_missing_anomalies(found)
-        doubtful = set(unproven).difference(found)
-        if not unexpected and not self.find_missing_anomalies(doubtful.union(found)):
-            deciding = sorted(doubtful) if missing else self.find_unexpected_anomalies(doubtful - implied)
+
+        # Unless the series fails either way, the possible anomalies decide if they would supply a missing
+        # one, or if one of them would be unexpected.
+        possible = set(unproven).difference(found)
+        if not unexpected and not self.find_missing_anomalies(possible.union(found)):
+            deciding = sorted(possible) if missing else self.find_unexpected_anomalies(possible - implied)
             if deciding:
                 return Comparison(Verdict.UNKNOWN, unexpected, missing, deciding)
+
         verdict = decide_series(
             has_unexpected=bool(unexpected), lacks_expected=bool(missing), has_ended_early=has_ended_early
         )
@@ -175,20 +179,22 @@ def parse_expected_anomalies(text: str | Iterable[str], known: Iterable[str] | N
     for part in filter(None, (part.strip() for part in text.split(";"))):
         if part == NOTHING:
             continue
+        # A part is `[must|may] NAME[/NAME...]`.
         word, _, rest = part.partition(" ")
-        given = tuple(name.strip() for name in (rest or word).split("/"))
-        if (rest and word not in ("must", "may")) or not all(given):
+        alternatives = tuple(name.strip() for name in (rest or word).split("/"))
+        if (rest and word not in ("must", "may")) or not all(alternatives):
             raise UserError(
                 f"expectation '{text}': expected '-', 'NAME', 'must NAME' or 'may NAME', joined by ';'. "
                 "Use '/' between alternative names"
             )
-        for name in given:
+
+        for name in alternatives:
             if names is not None and name not in names:
                 raise make_unknown_name_error("anomaly", name, names)
         if word == "may" and rest:
-            may += given
+            may += alternatives
         else:
-            must.append(given)
+            must.append(alternatives)
     return Expectation(tuple(must), tuple(may))
 
 

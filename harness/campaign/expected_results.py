@@ -45,14 +45,16 @@ def describe_expectation(
     expectation, comparison = decision.expected, decision.comparison
     if comparison.unproven:
         return describe_unproven(comparison.unproven)
-    findings = sorted(list_findings(summary.runs), key=lambda each: each.name)
-    missing, surplus = comparison.missing, comparison.unexpected
-    if not missing and not surplus:
+
+    findings = sorted(list_findings(summary.runs), key=lambda finding: finding.name)
+    missing, unexpected = comparison.missing, comparison.unexpected
+    if not missing and not unexpected:
         found = f"expected and found: {expectation.describe_found(findings)}"
-        doubt = decision.get_reason("unproven", "unrecovered")
-        return f"{found}, but {doubt}" if doubt else found
+        reservation = decision.get_reason("unproven", "unrecovered")
+        return f"{found}, but {reservation}" if reservation else found
+
     parts = [f"expected but not found: {', '.join(sorted(missing))}"] if missing else []
-    if surplus:
-        parts.append(f"found but not expected: {', '.join(surplus)}")
+    if unexpected:
+        parts.append(f"found but not expected: {', '.join(unexpected)}")
         parts.append(f"if that is acceptable, use {format_items(expectation.widen(findings))}")
     return "; ".join(parts)

@@ -30,33 +30,46 @@ def compatible_defaults(spec: Spec, given: Container[str]) -> Iterator[tuple[str
         if "workload" in given:
             yield from _choose_system_for_workload(spec)
         return
+
+    # The user has chosen a system or a driver, so the other defaults must fit that.
     system: System = registry.load("systems", spec.system)
     driver = find_driver(spec, system)
-    subject = f"system '{spec.system}'" if driver is None else "the driver"
     offered = system.capabilities if driver is None else list_provided(driver.declaration)
-    if "workload" not in given and system.embedded and _fits_storage(offered, spec):
-        yield "workload", "storage", "using --workload storage, the default for an embedded store"
-    elif "workload" not in given and (workload := _choose_workload(offered, spec.workload)) != spec.workload:
-        reason = f"{subject} cannot run the default workload '{spec.workload}'"
-        if driver is None and registry.is_adapter_file_path(spec.system):
-            reason = "the default for this adapter"
-        reason = "it fits this driver and its settings" if system.embedded else reason
-        yield "workload", workload, f"using --workload {workload}: {reason}"
+    if "workload" not in given:
+        yield from _replace_workload(spec, system, offered, has_driver=driver is not None)
     if "nodes" not in given and (size := choose_size(system)) and size[0] != spec.nodes:
         yield "nodes", *size
-    if (
-        "backend" not in given
-        and registry.is_simulated(spec.backend)
-        and (driver or system.programs is not None)
-    ):
-        in_containers = (
-            registry.is_adapter_file_path(spec.system) and load_adapter(Path(spec.system)).uses_containers
-        )
-        backend = "docker" if in_containers else "local"
-        reason = (
-            "an embedded store runs as a process" if system.embedded else f"{subject} cannot be simulated"
-        )
-        yield "backend", backend, f"using --on {backend}: {reason}"
+    is_simulated_by_default = "backend" not in given and registry.is_simulated(spec.backend)
+    if is_simulated_by_default and (driver or system.programs is not None):
+        yield _choose_real_backend(spec, system, has_driver=driver is not None)
+
+
+def _replace_workload(
+    spec: Spec, system: System, offered: frozenset[str], *, has_driver: bool
+) -> Iterator[tuple[str, str, str]]:
+    """Yield another workload if the default does not suit the `offered` capabilities."""
+    if system.embedded and _fits_storage(offered, spec):
+        yield "workload", "storage", "using --workload storage, the default for an embedded store"
+    elif (workload := _choose_workload(offered, spec.workload)) != spec.workload:
+        if system.embedded:
+            reason = "it fits this driver and its settings"
+        elif not has_driver and registry.is_adapter_file_path(spec.system):
+            reason = "the default for this adapter"
+        else:
+            reason = f"{_name_subject(spec, has_driver)} cannot run the default workload '{spec.workload}'"
+        yield "workload", workload, f"using --workload {workload}: {reason}"
+
+
+def _choose_real_backend(spec: Spec, system: System, *, has_driver: bool) -> tuple[str, str, str]:
+    is_adapter = registry.is_adapter_file_path(spec.system)
+    backend = "docker" if is_adapter and load_adapter(Path(spec.system)).uses_containers else "local"
+    if system.embedded:
+        return "backend", backend, f"using --on {backend}: an embedded store runs as a process"
+    return "backend", backend, f"using --on {backend}: {_name_subject(spec, has_driver)} cannot be simulated"
+
+
+def _name_subject(spec: Spec, has_driver: bool) -> str:
+    return "the driver" if has_driver else f"system '{spec.system}'"
 
 
 def choose_size(system: System) -> tuple[int, str] | None:

@@ -36,16 +36,16 @@ def describe_ineffective_options(test: TestDefinition, given: Container[str]) ->
             yield "--episodes has no effect with --schedule, which lists all the faults: remove one of them"
         yield from _warn_steps(test.schedule, test.system)
         yield from _warn_unit(test.schedule)
-    if (
-        test.consistency_model
-        and test.settings.get(ISOLATION, test.consistency_model) != test.consistency_model
-    ):
+
+    model = test.consistency_model
+    if model and test.settings.get(ISOLATION, model) != model:
         yield f"--set {ISOLATION} has no effect, because --consistency-model overrides it: remove one of them"
     if "client" in given:
         if format_setting_value(test.settings.get("client", test.client)) != test.client:
             yield "--client has no effect, because --set client overrides it: remove one of them"
         elif test.client != TestDefinition().client and "client" not in _known_settings(test):
             yield f"--client has no effect: system '{test.system}' has only one client library"
+
     if fault_frequency.SETTING.name in test.settings:
         yield from _warn_fault_frequency(test)
     if test.settings:
@@ -62,6 +62,7 @@ def describe_ignored_settings(spec: Spec) -> dict[str, str]:
     conditional = {
         setting.name: setting for plugin in plugins for setting in plugin.settings if setting.ignored
     }
+    # Planning a run takes time, so do it only if the user gave a setting that some runs ignore.
     if conditional.keys().isdisjoint(translate_settings(spec.settings, conditional)):
         return {}
     try:
@@ -84,25 +85,32 @@ def describe_ignored_settings(spec: Spec) -> dict[str, str]:
 
 
 def describe_unused_settings(name: str, driver: str = "") -> Iterator[str]:
-    """Yield a warning for each of an adapter's `settings` that neither the file nor chaos reads."""
+    """Yield a warning for each of an adapter's `settings` that neither the file nor chaos reads. `name` is
+    the value of `--system`.
+    """
     if driver or not registry.is_adapter_file_path(name):  # A driver receives all settings.
         return
     system = registry.load("systems", name)
     if not (unread := list_unread_settings(system.adapter)):
         return
-    known = {each.name for each in system.settings if each not in system.adapter.settings}
-    known |= {each.name for each in harness_settings.SETTINGS}
+
+    known = {setting.name for setting in system.settings if setting not in system.adapter.settings}
+    known |= {setting.name for setting in harness_settings.SETTINGS}
     for _, plugin in (*registry.load_available("workloads"), *registry.load_available("backends")):
-        known |= {each.name for each in plugin.settings}
-    for setting in (each for each in unread if each not in known):
-        near = difflib.get_close_matches(setting, sorted(known), n=1, cutoff=MIN_SIMILARITY)
-        hint = (
-            f"did you mean '{near[0]}'?" if near else "remove it, or pass it to the server as a placeholder"
-        )
-        hint = suggest_name("setting", setting, known) or hint
-        if setting in VARIABLES.split():
-            hint = "it is a key of the adapter, so move it out of `settings`, to the top of the file"
-        yield f"{system.adapter.path.name}: nothing uses the setting '{setting}': {hint}"
+        known |= {setting.name for setting in plugin.settings}
+
+    for key in unread:
+        if key not in known:
+            yield f"{system.adapter.path.name}: nothing uses the setting '{key}': {_suggest_fix(key, known)}"
+
+
+def _suggest_fix(setting: str, known: set[str]) -> str:
+    if setting in VARIABLES.split():
+        return "it is a key of the adapter, so move it out of `settings`, to the top of the file"
+    if suggestion := suggest_name("setting", setting, known):
+        return suggestion
+    near = difflib.get_close_matches(setting, sorted(known), n=1, cutoff=MIN_SIMILARITY)
+    return f"did you mean '{near[0]}'?" if near else "remove it, or pass it to the server as a placeholder"
 
 
 def _warn_steps(schedule: Schedule, system: str) -> Iterator[str]:
@@ -125,6 +133,7 @@ def _warn_unit(schedule: Schedule) -> Iterator[str]:
 
 
 def _warn_fault_frequency(test: TestDefinition) -> Iterator[str]:
+    """Yield a warning if the faults of the test do not follow the frequency that the user has set."""
     setting = fault_frequency.SETTING
     if test.schedule is not None:
         yield f"--set {setting.name} has no effect with --schedule, which gives the time of every fault"

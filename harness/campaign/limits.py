@@ -53,6 +53,14 @@ class LimitCheck(msgspec.Struct, frozen=True):
         return f"<{self.verdict}: {self.reason}>"
 
 
+class _Figure(NamedTuple):
+    """What one run measured, and why the bounds may differ."""
+
+    seed: int
+    bounds: Bounds
+    why_open: str
+
+
 class Limit(NamedTuple):
     """The most that one fault may cost."""
 
@@ -66,32 +74,34 @@ class Limit(NamedTuple):
         return self._read(impact)[0].low > self.most
 
     def check(self, runs: Sequence[RunLine]) -> LimitCheck:
-        """Pass if every upper bound is within the limit, and fail if a lower bound is not."""
+        """Compare the runs with the limit. The result is `invalid` if any run's lower bound exceeds it,
+        `valid` if every upper bound is within it, and otherwise `unknown`.
+        """
         title, limit = _TITLES[self.measure], self._format(self.most)
-        readings = [
-            (run.seed, *self._read(run.impact or None))
-            for run in runs
-            if self.needs_measure or not run.impact or run.impact.has_reads
-        ]
         if not runs:
             return self._conclude(Verdict.UNKNOWN, f"no run measured the {title}")
-        if not readings:
+        limited = [run for run in runs if self.needs_measure or not run.impact or run.impact.has_reads]
+        if not limited:
             return self._conclude(Verdict.VALID, "reads are not limited, because the workload makes none")
-        seed, worst, _ = max(readings, key=lambda each: each[1].low)
+        figures = [_Figure(run.seed, *self._read(run.impact or None)) for run in limited]
+
+        seed, worst, _ = max(figures, key=lambda figure: figure.bounds.low)
         if worst.low > self.most:
             reason = f"{self._describe(worst)} with seed {seed}, above the limit of {limit}"
             return self._conclude(Verdict.INVALID, reason, worst, seed)
-        seed, widest, doubt = max(readings, key=lambda e: math.inf if e[1].high is None else e[1].high)
+
+        seed, widest, why = max(figures, key=lambda f: math.inf if f.bounds.high is None else f.bounds.high)
         if widest.high is not None and widest.high <= self.most:
             bounds = Bounds(worst.low, widest.high)
-            is_zero = self.measure != "loss" and not self.most
-            remark = ", but less than a second counts only as latency" if is_zero else ""
+            forbids_outages = self.measure != "loss" and not self.most
+            remark = ", but less than a second counts only as latency" if forbids_outages else ""
             return self._conclude(Verdict.VALID, f"{self._describe(bounds)} (limit {limit}{remark})", bounds)
+
         if widest == _UNMEASURED:
-            reason = f"the {title} was not measured with seed {seed}: {doubt}"
-            return self._conclude(Verdict.UNKNOWN, reason, None, seed, doubt)
-        reason = f"{self._describe(widest)} with seed {seed} may exceed the limit of {limit}: {doubt}"
-        return self._conclude(Verdict.UNKNOWN, reason, widest, seed, doubt)
+            reason = f"the {title} was not measured with seed {seed}: {why}"
+            return self._conclude(Verdict.UNKNOWN, reason, None, seed, why)
+        reason = f"{self._describe(widest)} with seed {seed} may exceed the limit of {limit}: {why}"
+        return self._conclude(Verdict.UNKNOWN, reason, widest, seed, why)
 
     def _conclude(
         self,
@@ -101,6 +111,7 @@ class Limit(NamedTuple):
         seed: int | None = None,
         doubt: str = "",
     ) -> LimitCheck:
+        """Return the result of this limit's check, with the figure and the seed that have decided it."""
         reading = Reading(
             measure=self.measure,
             most=self.most,
@@ -118,12 +129,12 @@ class Limit(NamedTuple):
             return _UNMEASURED, "the run has no measures"
         found: Loss | Outage | None = getattr(impact, self.measure)
         if found is None:
-            doubt = impact.unmeasured.get(self.measure, "the run lacks this measure")
-            return _UNMEASURED, doubt + ", so use max-write-outage to limit only writes" * (
-                not self.needs_measure
-            )
+            why = impact.unmeasured.get(self.measure, "the run lacks this measure")
+            hint = "" if self.needs_measure else ", so use max-write-outage to limit only writes"
+            return _UNMEASURED, why + hint
         if isinstance(found, Outage):
             return self._read_outage(found)
+
         bounds = found.bounds_s if self.in_seconds else found.bounds
         if found.is_lower_bound:
             return bounds, "not all writes were read back"
@@ -132,6 +143,7 @@ class Limit(NamedTuple):
         return bounds, "several faults may have lost these writes"
 
     def _read_outage(self, outage: Outage) -> tuple[Bounds, str]:
+        """Return the bounds of the longest outage in seconds, and why they may differ."""
         low, high = outage.bounds
         if 0 < self.most < MIN_OUTAGE / SECOND and not low:
             # Less than a second is no outage, so only the waits can show that such a limit was exceeded.
@@ -141,15 +153,15 @@ class Limit(NamedTuple):
             most = outage.longest_wait_at_most_s or low
             if high is not None and most > max(low, high):
                 return Bounds(low, most), "requests failed, and the next success came that much later"
+
         if high is None:
-            return Bounds(
-                low, None
-            ), "the run ended during an outage or a fault, so let the faults end sooner"
+            why = "the run ended during an outage or a fault, so let the faults end sooner"
+            return Bounds(low, None), why
         if outage.is_widened:
-            doubt = "the workload's own requests waited that long, perhaps for a shard that has no probe"
+            why = "the workload's own requests waited that long, perhaps for a shard that has no probe"
         else:
-            doubt = "the requests were too far apart to tell"
-        return Bounds(low, max(low, high)), doubt
+            why = "the requests were too far apart to tell"
+        return Bounds(low, max(low, high)), why
 
     def _describe(self, bounds: Bounds) -> str:
         low, high = bounds
@@ -172,7 +184,7 @@ def check_limits(
     checks = [*(limit.check(runs) for limit in limits), *(_check_hazards(runs, expected) if expected else ())]
     verdict = merge_verdicts(check.verdict for check in checks)
     worst = [check for check in checks if check.verdict is verdict]
-    reason = "; ".join(dict.fromkeys(each.reason for each in worst))
+    reason = "; ".join(dict.fromkeys(check.reason for check in worst))
     readings = tuple(reading for check in checks for reading in check.readings)
     return LimitCheck(verdict, reason, worst[0].seed if worst else None, readings)
 

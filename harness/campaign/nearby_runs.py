@@ -42,7 +42,7 @@ def list_seed_and_timing_variants(spec: Spec) -> list[Spec]:
     """
     variants: list[Spec] = []
     for n in range(NEARBY_RUNS):
-        if n >= MIN_NEARBY_RUNS and sum(each.time_limit_ms for each in variants) >= MAX_SIMULATED_MS:
+        if n >= MIN_NEARBY_RUNS and sum(v.time_limit_ms for v in variants) >= MAX_SIMULATED_MS:
             break
         variant = replace_spec_fields(spec, seed=spec.seed + 1 + n)
         if n % 4 != 3:
@@ -64,6 +64,7 @@ def _extend_workload_past_last_fault(spec: Spec) -> Spec:
 
 
 def _delay_and_stretch_faults(spec: Spec, delay_ms: int, stretch: float) -> Spec:
+    """Multiply the times of all faults and the time limit by `stretch`, and then add `delay_ms`."""
     if spec.schedule is None:
         return spec
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
@@ -18,8 +18,11 @@ from ..api.text.masking import mask_secrets_in_text
 from ..api.wire_protocol import FORCED
 from ..api.workload import Workload
 from ..client_log import capture_client_log
-from ..run.planning.plan import resolve_plan
+from ..run.planning.plan import Plan, resolve_plan
 from ..run.secrets import expand_environment_references
+
+if TYPE_CHECKING:
+    from ..adapters.single_file.protocol_system import ProtocolSystem
 
 MAIN_WORKLOADS = (
     *("produce", "txn", "group", "eos"),
@@ -29,7 +32,9 @@ MAIN_WORKLOADS = (
 """The workloads that together use every capability, the most basic of each family first."""
 
 
-class Probe(NamedTuple):
+class ServerFit(NamedTuple):
+    """A test that has been fitted to the features of a server."""
+
     spec: Spec
     """The test, with the settings that the server needs."""
     choices: list[str]
@@ -49,15 +54,16 @@ def select_needs(workload: Workload, capabilities: frozenset[str]) -> frozenset[
     return workload.requires
 
 
-def fit_series(spec: Spec) -> Probe:
+def fit_series(spec: Spec) -> ServerFit:
     """Return the test with the settings without which its workload cannot run, as a single run would."""
     with contextlib.suppress(UserError):  # The runs report a cluster that does not start.
         return probe_server(spec, has_workload=True, if_needed=True)
-    return Probe(spec, [], {})
+    return ServerFit(spec, [], {})
 
 
-def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> Probe:
-    """Fit a test to the server. Raises `UserError` if the cluster does not start.
+def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> ServerFit:
+    """Start the server, try its features, and fit a test's settings to them. Unless the user has chosen the
+    workload (`has_workload`), replace one that cannot run. Raises `UserError` if the cluster does not start.
 
     With `if_needed`, the test stays as it is unless its workload lacks a feature.
     """
@@ -66,6 +72,40 @@ def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> 
     plan = resolve_plan(replace(spec, nemesis="none", schedule=None))
     system = plan.system
     assert isinstance(system, ProtocolSystem)
+    if not _try_features(plan, system, spec, if_needed=if_needed):
+        # No feature is known to be missing. If a node has crashed, a run will report it.
+        return ServerFit(spec, [], {})
+
+    # Find the workloads that the protocol offers, but that need a feature which this server lacks.
+    offered = {
+        name: needs
+        for name, workload in registry.load_available("workloads")
+        if (needs := select_needs(workload, system.capabilities)) <= system.capabilities
+    }
+    obstacles = {
+        name: f"{missing.name} did not work: {missing.error}"
+        for name, needs in offered.items()
+        if (missing := system.find_missing(needs))
+    }
+
+    # The server has forced these settings on the test, so what they permit is not a violation.
+    choices = system.describe_adopted()
+    if settings := {name: value for name, (value, _) in system.adopted.items()}:
+        settings[FORCED.name] = ",".join([*read_names(plan.spec.config, FORCED), *settings])
+        spec = replace(spec, settings={**spec.settings, **settings})
+
+    usable = [name for name in MAIN_WORKLOADS if name in offered and name not in obstacles]
+    if not has_workload and spec.workload in obstacles and usable:
+        choices.append(f"using --workload {usable[0]} instead of {spec.workload}: {obstacles[spec.workload]}")
+        spec = replace(spec, workload=usable[0])
+    return ServerFit(spec, [mask_secrets_in_text(choice) for choice in choices], obstacles)
+
+
+def _try_features(plan: Plan, system: ProtocolSystem, spec: Spec, *, if_needed: bool) -> bool:
+    """Start a cluster, and let `system` record the features and the settings that work on it.
+
+    Return False if a node has crashed, or with `if_needed`, if the workload lacks no feature.
+    """
 
     async def try_features(cluster: Cluster) -> bool:
         try:
@@ -82,7 +122,7 @@ def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> 
             await cluster.stop()
 
     with capture_client_log(None):
-        is_fitted = plan.backend.run(
+        return plan.backend.run(
             try_features,
             system=system,
             topology=plan.topology,
@@ -91,24 +131,3 @@ def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> 
             seed=spec.seed,
             folder=None,
         )
-    if not is_fitted:  # No feature is known to be missing. If a node has crashed, a run will report it.
-        return Probe(spec, [], {})
-    offered = {
-        name: needs
-        for name, workload in registry.load_available("workloads")
-        if (needs := select_needs(workload, system.capabilities)) <= system.capabilities
-    }
-    obstacles = {
-        name: f"{missing.name} did not work: {missing.error}"
-        for name, needs in offered.items()
-        if (missing := system.find_missing(needs))
-    }
-    choices = system.describe_adopted()
-    if settings := {name: value for name, (value, _) in system.adopted.items()}:
-        settings[FORCED.name] = ",".join([*read_names(plan.spec.config, FORCED), *settings])
-        spec = replace(spec, settings={**spec.settings, **settings})
-    usable = [name for name in MAIN_WORKLOADS if name in offered and name not in obstacles]
-    if not has_workload and spec.workload in obstacles and usable:
-        choices.append(f"using --workload {usable[0]} instead of {spec.workload}: {obstacles[spec.workload]}")
-        spec = replace(spec, workload=usable[0])
-    return Probe(spec, [mask_secrets_in_text(each) for each in choices], obstacles)

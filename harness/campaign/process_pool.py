@@ -88,13 +88,17 @@ class ProcessPool:
         self._stay = False
         self._on_start_error: Callable[[Any, StartError], None] | None = None
         self._under_way: set[Future[bytes | None]] = set()
+
         self._of_command = of_command
         self._has_controls = has_controls
         self._ends_early = ends_early
+
         # Not fork: a child must not inherit the parent's loops, patches and open files.
         self._copied = of_command and sys.platform == "linux"
         self._processes = get_context("forkserver" if self._copied else "spawn")
-        # Without a lock: it is read in a signal handler.
+
+        # The workers share a stop flag, which has no lock because it is read in a signal handler, and a lock
+        # for the backends that allow only one run at a time.
         self._stop = self._processes.RawValue("b", 0)
         self._machines = self._processes.Lock()
 
@@ -129,39 +133,42 @@ class ProcessPool:
         yielded. These runs stop gracefully if `orderly` is true. Otherwise, or on a second Ctrl-C, they are
         aborted.
         """
-        left = iter(asked)
+        requests = iter(asked)
         stopped = False
         waiting: dict[Future[bytes | None], T] = {}
         try:
             while True:
                 try:
-                    while not stopped and len(waiting) < 2 * self.cores and (one := next(left, None)):
-                        name, spec = one
+                    # Keep a run queued for each core, and wait until some run has finished.
+                    while not stopped and len(waiting) < 2 * self.cores and (request := next(requests, None)):
+                        tag, spec = request
                         with _defer_signals():
-                            waiting[self._submit_run(spec, root, after)] = name
+                            waiting[self._submit_run(spec, root, after)] = tag
                     if not waiting:
                         break
                     done, _ = wait(waiting, return_when=FIRST_COMPLETED)
                 except KeyboardInterrupt:
+                    # The first Ctrl-C drops the queued runs and stops the others. A second one aborts them.
                     if stopped:
                         self._signal_workers(signal.SIGINT)
                         continue
                     stopped = True
                     self._request_graceful_stop_of_runs()
-                    waiting = {future: name for future, name in waiting.items() if not future.cancel()}
+                    waiting = {future: tag for future, tag in waiting.items() if not future.cancel()}
                     if not orderly:
                         self._shut_down(stopped=True)
                     elif self._of_command:
                         # On a terminal, start below the progress line.
                         sys.stderr.write("\n" * sys.stderr.isatty() + ENDING + "\n")
                     continue
+
                 # Taking only the oldest result keeps a search on one core independent of timing.
-                future = next(each for each in waiting if each in done)
-                name = waiting.pop(future)
+                future = next(f for f in waiting if f in done)
+                tag = waiting.pop(future)
                 if self._on_start_error and isinstance(error := future.exception(), StartError):
-                    self._on_start_error(name, error)
+                    self._on_start_error(tag, error)
                 elif (run := self._wait_for_result(future)) is not None:
-                    yield name, run
+                    yield tag, run
         finally:
             if waiting:
                 # The caller stopped reading results, because of an error or because it has enough.
@@ -180,15 +187,17 @@ class ProcessPool:
         The result is None if the run could not start. At most one run per core is in progress, because
         callers may need only the first few. Ctrl-C deletes the runs in progress.
         """
-        left = iter(asked)
+        specs = iter(asked)
         waiting: deque[tuple[Spec, Future[bytes | None]]] = deque()
         try:
             while True:
-                while len(waiting) < self.cores and (spec := next(left, None)):
+                while len(waiting) < self.cores and (spec := next(specs, None)):
                     with _defer_signals():
                         waiting.append((spec, self._submit_run(spec, root)))
                 if not waiting:
                     return
+
+                # The oldest run stays in `waiting` until it has finished, so that Ctrl-C deletes it too.
                 spec, future = waiting[0]
                 try:
                     run = self._wait_for_result(future)
@@ -213,6 +222,7 @@ class ProcessPool:
     def _submit_run(
         self, spec: Spec, root: Path | None = None, after: After | None = None
     ) -> Future[bytes | None]:
+        """Queue a run, and return the future of its JSON summary. The first call starts the workers."""
         if self._executor is None:
             # Library callers have not fixed the hash seed. Workers inherit it from this environment.
             os.environ["PYTHONHASHSEED"] = HASH_SEED
@@ -228,6 +238,7 @@ class ProcessPool:
                 initializer=_initialize_worker,
                 initargs=(self._stop, self._machines, dict(os.environ)),
             )
+
         try:
             future = self._executor.submit(
                 _execute_run_in_worker_process,
@@ -271,6 +282,7 @@ class ProcessPool:
         self._executor = None
         if executor is None:
             return
+
         # A broken pool has already signalled its workers, which wait for this flag.
         self._stop.value = 1
         with _defer_signals(forget=stopped):
@@ -278,15 +290,18 @@ class ProcessPool:
             # The executor's manager thread exits after all workers have exited.
             thread: Any = executor._executor_manager_thread
             executor.shutdown(wait=False, cancel_futures=True)
-            for patience_s in chain(SIGNAL_INTERVALS_S, repeat(1.0)) if thread else ():
-                thread.join(patience_s)
+
+            # Send ever stronger signals until the workers have exited: SIGINT to abort the runs, then also
+            # SIGTERM, and SIGKILL once `SIGNAL_INTERVALS_S` is used up.
+            for interval_s in chain(SIGNAL_INTERVALS_S, repeat(1.0)) if thread else ():
+                thread.join(interval_s)
                 if not thread.is_alive():
                     break
-                if patience_s not in SIGNAL_INTERVALS_S:
+                if interval_s not in SIGNAL_INTERVALS_S:
                     _send_signal_to_processes(workers.values(), signal.SIGKILL)
                 elif self._under_way:
                     _send_signal_to_processes(workers.values(), signal.SIGINT)
-                if patience_s == SIGNAL_INTERVALS_S[-1]:
+                if interval_s == SIGNAL_INTERVALS_S[-1]:
                     # An idle worker may be blocked on a queue lock that a dead worker holds.
                     self._stop.value = STOP_IMMEDIATELY
                     _send_signal_to_processes(workers.values(), signal.SIGTERM)
@@ -312,14 +327,14 @@ def _defer_signals(*, forget: bool = False) -> Iterator[None]:
     def remember_deferred_signal(signum: int, frame: FrameType | None) -> None:
         received[signum] = None
 
-    before = {
+    handlers = {
         number: signal.signal(number, remember_deferred_signal) for number in (signal.SIGINT, signal.SIGTERM)
     }
     try:
         yield
     finally:
-        for number, do in before.items():
-            signal.signal(number, do)
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
     if not forget:
         for signum in received:
             signal.raise_signal(signum)
@@ -390,19 +405,23 @@ def _exit_unless_stopped() -> None:
 
 
 def _execute_run_in_worker_process(
-    asked: bytes,
+    encoded_spec: bytes,
     root: Path | None,
     after: After | None,
     has_controls: bool = True,
     ends_early: EndsEarly | None = None,
 ) -> bytes | None:
-    spec = msgspec.json.decode(asked, type=Spec)
-    alone = registry.load("backends", spec.backend).one_at_a_time
-    with _machines if alone else contextlib.nullcontext():
+    """Execute a JSON-encoded specification and return the run's summary as JSON, or None if the campaign was
+    stopped before the run could start.
+    """
+    spec = msgspec.json.decode(encoded_spec, type=Spec)
+    needs_lock = registry.load("backends", spec.backend).one_at_a_time
+    with _machines if needs_lock else contextlib.nullcontext():
         if _stop.value:
             return None
         outcome = execute_spec(spec, root=root, is_control=not has_controls, ends_early=ends_early)
     if outcome.result.interrupted:
+        # Unless the whole campaign is stopping, the signal was meant to end this worker.
         _exit_unless_stopped()
     return finish_run(outcome, after)
 

@@ -41,8 +41,9 @@ def build_test_from_user_options(
     `UserError` for an invalid option.
 
     `defaults` (pytest markers) and `overrides` (pytest's `--chaos`) are further options of the user, with
-    lower and higher priority than `given`. `at`, `folder` and `kind` are as for `apply_options`.
+    lower and higher priority than `given`. `at`, `folder` and `kind` are as for `apply_options_to_test`.
     """
+    # Merge the options. The settings of `given` replace those of `defaults`, and `overrides` adds more.
     lower, middle, upper = (
         parse_test_options(options or {}, type(start), at=at, folder=folder, kind=kind)
         for options in (defaults, given, overrides)
@@ -56,6 +57,8 @@ def build_test_from_user_options(
     ]
     fields |= upper | {"settings": fields.get("settings", {}) | upper.get("settings", {})}
     test = with_merged_fields(start, fields)
+
+    # Adapt the defaults to what the user chose, and look for options that have no effect.
     try:
         choices = list(compatible_defaults(test, fields))
         test = msgspec.structs.replace(test, **{field: value for field, value, _ in choices})
@@ -64,9 +67,12 @@ def build_test_from_user_options(
         time_factor = 1.0 if "time_limit_ms" in fields or not fields["settings"] else get_pace(test).time
     except UserError as error:
         raise UserError(f"{at}: {error}" if at else str(error)) from None
+
+    # A default time limit grows with the system's timeouts, and on a real backend by the faults' waits.
     if "time_limit_ms" not in fields and gets_default_overtime(test):
         test = msgspec.structs.replace(test, settings={OVERTIME.name: DEFAULT_MS, **test.settings})
     test = msgspec.structs.replace(test, time_limit_ms=round(test.time_limit_ms * time_factor))
+
     if isinstance(test, GateTest):
         with contextlib.suppress(UserError):  # The caller reports an invalid limit, with its place.
             warnings += test.describe_idle_limits()

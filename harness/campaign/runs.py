@@ -147,17 +147,19 @@ def summarize_run(outcome: Outcome) -> RunLine:
     if outcome.other is None:
         return run
     other = _summarize(outcome.other)
+
+    # The outages come from the run with probes, and the loss from the run whose verdict counts.
     probed = other if omits_probes(outcome.spec) else run
     impact = probed.impact
     if impact and run.impact:
         impact = msgspec.structs.replace(impact, loss=run.impact.loss)
 
-    known = {finding.identity: finding for finding in run.anomalies}
     # The other run's anomaly may have a cause that is not expected, although its name is.
-    further = (
-        x for x in other.anomalies if x.identity not in known or x.settings != known[x.identity].settings
-    )
-    doubt = other.reason if other.verdict is Verdict.UNKNOWN and run.verdict is Verdict.INVALID else None
+    known = {finding.identity: finding.settings for finding in run.anomalies}
+    further = [f for f in other.anomalies if f.identity not in known or f.settings != known[f.identity]]
+
+    # An invalid run may still pass a test that expects its anomalies, so keep what the other left unchecked.
+    unchecked = other.reason if other.verdict is Verdict.UNKNOWN and run.verdict is Verdict.INVALID else None
     return msgspec.structs.replace(
         run,
         anomalies=(*run.anomalies, *further),
@@ -166,7 +168,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         interrupted=run.interrupted or other.interrupted,
         cleanup=run.cleanup + other.cleanup,
         unrecovered=run.unrecovered or other.unrecovered,
-        incomplete=run.incomplete or other.incomplete or doubt or msgspec.UNSET,
+        incomplete=run.incomplete or other.incomplete or unchecked or msgspec.UNSET,
         unproven=(*(run.unproven or ()), *(other.unproven or ())) or msgspec.UNSET,
         unconfirmed=(*(run.unconfirmed or ()), *(other.unconfirmed or ())) or msgspec.UNSET,
         impact=impact,
@@ -175,8 +177,9 @@ def summarize_run(outcome: Outcome) -> RunLine:
 
 
 def _summarize(outcome: Outcome) -> RunLine:
+    """Reduce the outcome of one run to its summary. Optional fields without content stay out of the JSON."""
     result = outcome.result
-    waived = (each for checked in result.results for each in checked.anomalies if each.allowed and each.flaw)
+    waived = (a for checked in result.results for a in checked.anomalies if a.allowed and a.flaw)
     incomplete = result.unchecked_because if result.anomalies and _may_hide_loss(result) else None
     return RunLine(
         seed=outcome.spec.seed,
@@ -218,7 +221,7 @@ def _may_hide_loss(result: RunResult) -> bool:
     """
     if result.verdict is Verdict.VALID:
         return False
-    severities = {get_anomaly_definition(each.name).severity for each in result.anomalies}
+    severities = {get_anomaly_definition(anomaly.name).severity for anomaly in result.anomalies}
     return severities.isdisjoint({Severity.LOST, Severity.STUCK})
 
 
@@ -245,24 +248,24 @@ def list_unshown_hazards(runs: Sequence[RunLine]) -> tuple[UnshownHazard, ...]:
 def group_anomalies_by_name(
     anomalies: Iterable[Anomaly], history: History | None = None
 ) -> tuple[Finding, ...]:
-    """Group anomalies by name and signature, most severe first."""
+    """Return one finding for each name and signature among the anomalies, most severe first."""
     by_name: dict[str, list[Anomaly]] = {}
     for anomaly in anomalies:
         by_name.setdefault(identify_anomaly(anomaly), []).append(anomaly)
     return tuple(
         Finding(
-            name=found[0].name,
-            count=len(found),
-            summary=found[0].summary,
-            affected=sum(a.affected for a in found),
-            detected=_first_provable_time(found, history),
-            blame=tuple(dict.fromkeys(a.blame for a in found)),
-            faults=_find_faults_involved_in_anomaly(found, history),
-            signature=found[0].data.get(SIGNATURE, msgspec.UNSET),
-            flaws=list_flaws(found) or msgspec.UNSET,
-            settings=_list_blamed_settings(found),
+            name=group[0].name,
+            count=len(group),
+            summary=group[0].summary,
+            affected=sum(a.affected for a in group),
+            detected=_first_provable_time(group, history),
+            blame=tuple(dict.fromkeys(a.blame for a in group)),
+            faults=_find_faults_involved_in_anomaly(group, history),
+            signature=group[0].data.get(SIGNATURE, msgspec.UNSET),
+            flaws=list_flaws(group) or msgspec.UNSET,
+            settings=_list_blamed_settings(group),
         )
-        for found in sorted(by_name.values(), key=lambda found: severity_sort_key(found[0].name))
+        for group in sorted(by_name.values(), key=lambda group: severity_sort_key(group[0].name))
     )
 
 
@@ -300,24 +303,25 @@ def _find_faults_involved_in_anomaly(
 
 
 def run_metrics(results: Iterable[Result]) -> Measures:
-    """Compute a run's metrics from the results of its checkers."""
+    """Return the count, the success rate and the latency of a run's writes, from its checkers' results."""
     results = tuple(results)
-    counts = [r.measures.get("acknowledged") for r in results]
+    counts = [result.measures.get("acknowledged") for result in results]
     acknowledged = next((number for number in counts if isinstance(number, int)), None)
-    kinds = [
-        measured
-        for r in results
-        if r.checker == "availability"
-        for f, measured in r.measures.items()
-        if f not in READ_ONLY_FUNCTIONS
-        and not f.startswith("final-")
-        and isinstance(measured, dict)
-        and "ok" in measured
+
+    # The checker `availability` has statistics for each operation. Keep those of the main phase's writes.
+    writes = [
+        stats
+        for result in results
+        if result.checker == "availability"
+        for f, stats in result.measures.items()
+        if f not in READ_ONLY_FUNCTIONS and not f.startswith("final-")
+        if isinstance(stats, dict) and "ok" in stats
     ]
-    ok = sum(kind["ok"] for kind in kinds)
-    completed = ok + sum(kind["fail"] + kind["info"] for kind in kinds)
-    heaviest = max(kinds, key=lambda kind: kind["ok"], default={})
-    latency = heaviest.get("latency_ms") or {}
+    ok = sum(stats["ok"] for stats in writes)
+    completed = ok + sum(stats["fail"] + stats["info"] for stats in writes)
+
+    commonest = max(writes, key=lambda stats: stats["ok"], default={})
+    latency = commonest.get("latency_ms") or {}
     return Measures(
         acknowledged=acknowledged,
         available=round(ok / completed, 4) if completed else None,

@@ -106,6 +106,7 @@ class _RunRequest(msgspec.Struct, frozen=True):
     entry: Entry
     scripted: bool
     wrong: bool
+    """True for the run with the bug, and False for its control run."""
     seed: int
 
 
@@ -133,32 +134,26 @@ def run_bug_verification(
             engine.record_failure()
         observe(done, run.seed)
 
-    engine.run(
-        (
-            (one, _build_verification_spec(system, one))
-            for one in _generate_verification_runs(entries, ask, proofs)
-        ),
-        record_run_and_report_progress,
-    )
+    requests = _generate_verification_runs(entries, ask, proofs)
+    specs = ((request, _build_verification_spec(system, request)) for request in requests)
+    engine.run(specs, record_run_and_report_progress)
     return list(proofs.values())
 
 
 def _generate_verification_runs(
     entries: Sequence[Entry], ask: VerificationOptions, proofs: Mapping[str, BugVerification]
 ) -> Iterator[_RunRequest]:
-    """Yield the runs to execute. The generator is lazy, so it can skip bugs that have been detected in the
-    meantime.
+    """Yield the runs to execute: for each seed and bug, with its scripted faults and with random ones.
+
+    The generator is lazy, so it can skip bugs that have been detected in the meantime.
     """
+    with_bug = (True, False) if ask.twins else (True,)  # The run without the bug is the control.
     for seed in ask.seeds:
         for entry in entries:
             if ask.directed and entry.directed is not None:
-                yield _RunRequest(entry, True, True, seed)
-                if ask.twins:
-                    yield _RunRequest(entry, True, False, seed)
+                yield from (_RunRequest(entry, scripted=True, wrong=wrong, seed=seed) for wrong in with_bug)
             if ask.random and not (ask.until_caught and proofs[entry.name].random.caught):
-                yield _RunRequest(entry, False, True, seed)
-                if ask.twins:
-                    yield _RunRequest(entry, False, False, seed)
+                yield from (_RunRequest(entry, scripted=False, wrong=wrong, seed=seed) for wrong in with_bug)
 
 
 def _build_verification_spec(system: str, asked: _RunRequest) -> Spec:

@@ -15,7 +15,7 @@ from ..campaign.ci.entries import Session, SuiteEntry
 from ..campaign.ci.results import OUTCOMES, SuiteTestResult
 from ..campaign.ci.suite import AdapterSearch, SuiteTest
 from ..campaign.engine import Engine
-from ..campaign.probe import Probe, can_probe, fit_series
+from ..campaign.probe import ServerFit, can_probe, fit_series
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.planning.overtime import OVERTIME
 from ..tools.explore.decision import decide_search
@@ -28,7 +28,7 @@ SHOWN_LABELS = ("signature", "also", "fault", "cause", "blame", "note", "steps",
 
 def fit_tests(tests: Iterable[SuiteTest], engine: Engine) -> Iterator[SuiteTest]:
     """Yield the tests with the settings that their workloads need on the server, and print these."""
-    probes: dict[bytes, Probe] = {}
+    probes: dict[bytes, ServerFit] = {}
     for test in tests:
         if engine.budget.is_exhausted or not can_probe(test):
             yield test

@@ -25,7 +25,7 @@ from ..campaign.expected_results import (
     describe_expectation,
     validate_expected_anomalies,
 )
-from ..campaign.probe import Probe, can_probe, fit_series, probe_server
+from ..campaign.probe import ServerFit, can_probe, fit_series, probe_server
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shard import Shard
@@ -144,7 +144,7 @@ def command(
     )
 
 
-def _adopt(probe: Probe, as_json: bool) -> Spec:
+def _adopt(probe: ServerFit, as_json: bool) -> Spec:
     for choice in probe.choices:
         click.echo(choice, err=as_json)
     return probe.spec

@@ -75,6 +75,8 @@ def replay_spec(entry: Entry, today: Spec | None) -> Spec:
     then = entry.asked
     if today is None or then is None or (today.system, today.workload) != (then.system, then.workload):
         return spec
+
+    # Shrinking has changed the recorded run, so apply only what differs between the test then and today.
     settings = dict(spec.settings)
     for key in {**then.settings, **today.settings}:
         if key == PROBE_INTERVAL.name:
@@ -83,14 +85,13 @@ def replay_spec(entry: Entry, today: Spec | None) -> Spec:
             settings.pop(key, None)
         elif today.settings[key] != then.settings.get(key):
             settings[key] = today.settings[key]
+
     changed = {
         n: getattr(today, n) for n in ("client", "driver", "profile") if getattr(today, n) != getattr(then, n)
     }
-    bugs = (
-        *(b for b in spec.bugs if b in today.bugs or b not in then.bugs),
-        *(b for b in today.bugs if b not in then.bugs),
-    )
-    return msgspec.structs.replace(spec, settings=settings, bugs=bugs, **changed)
+    kept_bugs = [bug for bug in spec.bugs if bug in today.bugs or bug not in then.bugs]
+    added_bugs = [bug for bug in today.bugs if bug not in then.bugs]
+    return msgspec.structs.replace(spec, settings=settings, bugs=(*kept_bugs, *added_bugs), **changed)
 
 
 def write_corpus_entry(folder: Path, entry: Entry) -> Path:

@@ -83,25 +83,28 @@ def load_entries(kind: type[T], suite: Suite, path: Path, names: set[str]) -> li
 
 
 def run_entries(entries: Iterable[SuiteEntry], session: Session) -> Iterator[SuiteTestResult]:
-    """Yield a result for every test, whatever ends its entry."""
+    """Run the entries in turn, and yield a result for each of their tests. A test is `unknown` if an error,
+    Ctrl-C, the budget or an earlier failure keeps its entry from reporting it.
+    """
     engine = session.engine
     for entry in entries:
-        left = dict.fromkeys(entry.list_names())
+        unreported = dict.fromkeys(entry.list_names())
         reason = ""
         try:
             if entry.is_journaled or not engine.stop_reason:
                 for result in entry.run(session):
-                    left.pop(result.name, None)
+                    unreported.pop(result.name, None)
                     yield _record(result, engine)
                 continue
         except KeyboardInterrupt:
             engine.interrupted = True
         except UserError as error:
             # An entry that does not work must not cost the results of the others.
-            reason = str(error) if len(left) == 1 else f"{NOT_RUN}, because of an error"
+            reason = str(error) if len(unreported) == 1 else f"{NOT_RUN}, because of an error"
             if entry.blames_input:
                 session.errors.append(UserError(f"{entry.name}: {error}") if entry.name else error)
-        for name in left:
+
+        for name in unreported:
             yield _record(make_untested(name, reason or _explain_not_run(engine)), engine)
 
 

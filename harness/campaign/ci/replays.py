@@ -55,11 +55,13 @@ class Replay:
             self.search = NearbySearch(self.spec, self._shows_failure)
 
     def conclude(self) -> SuiteTestResult:
+        """Return the result of the replay, and of any search among nearby seeds and timings."""
         search, anomaly = self.search, self._entry.anomaly
         stop = self._engine.omission_reason or BUDGET_SPENT
         if self._run is None:
             return make_untested(self._name, f"{NOT_RUN}: {stop}", asked=1)
-        runs = [self._run, *(search.runs if search else ())]
+
+        # A run in which the search has found the failure decides in place of the replay.
         spec, run = (search and search.hit) or (self.spec, self._run)
         doubts = []
         if search is not None and not search.is_finished:
@@ -68,18 +70,19 @@ class Replay:
                 f"{search.size} nearby seeds and timings were tried: {stop}"
             )
         decision = self._decide(run, *doubts)
+
+        runs = [self._run, *(search.runs if search else ())]
         failure = FailedRun(run=run, repro=format_repro(spec, run), again="")
+        has_failed = decision.verdict is Verdict.INVALID
         return SuiteTestResult(
             name=self._name,
             outcome=OUTCOMES[decision.verdict],
             reason=self._explain(decision, run),
             asked=1 + (search.size if search else 0),
             runs=len(runs),
-            found={each.name: 1 for each in run.anomalies},
-            failures=(add_details(failure, decision.expected),)
-            if decision.verdict is Verdict.INVALID
-            else (),
-            seconds=round(sum(each.wall_seconds for each in runs), 2),
+            found={finding.name: 1 for finding in run.anomalies},
+            failures=(add_details(failure, decision.expected),) if has_failed else (),
+            seconds=round(sum(attempt.wall_seconds for attempt in runs), 2),
             notes=(self._origin,) if self._origin else (),
             unrecovered=run.dir if run.unrecovered else None,
             advice=select_advice([run], decision.expected),
@@ -90,30 +93,32 @@ class Replay:
         named = self._expected
         if self._entry.anomaly in named.list_unexpected(run.anomalies):
             # No setting excuses the recorded anomaly. It fails until the test names it.
-            unblamed = tuple(msgspec.structs.replace(each, settings=()) for each in run.anomalies)
+            unblamed = tuple(msgspec.structs.replace(finding, settings=()) for finding in run.anomalies)
             run = msgspec.structs.replace(run, anomalies=unblamed)
         return decide([run], require_no_recurrence(named.relax(run.anomalies)), doubts=doubts)
 
     def _explain(self, decision: Decision, run: RunLine) -> str:
-        search, anomaly = self.search, self._entry.anomaly
-        where = "" if run is self._run else " with a nearby seed and timing"
-        found = f"{where}: {', '.join(each.name for each in run.anomalies)}"
+        """Return the reason for the result of the replay. `run` is the one that has decided it."""
         if decision.verdict is Verdict.UNKNOWN:
             return decision.reason
+
+        search, anomaly = self.search, self._entry.anomaly
+        where = "" if run is self._run else " with a nearby seed and timing"
+        found = f"{where}: {', '.join(finding.name for finding in run.anomalies)}"
         if decision.verdict is Verdict.INVALID:
             is_same = self._has_recurred(run)
             return ("the failure recurred" if is_same else f"a failure other than {anomaly} occurred") + found
+
+        # The replay has passed. If another build recorded the failure, only its timing may have changed.
         nearby = f", nor with {search.size} nearby seeds and timings" if search else ""
         if search is not None and search.hit is None and not self._fails_as_recorded():
             return f"{anomaly} was {NOT_REPRODUCED}{nearby}: this does not show that its bug is fixed"
-        return (
-            f"found as '{self._entry.test}' expects{found}"
-            if run.anomalies
-            else f"no {anomaly} any more{nearby}"
-        )
+        if run.anomalies:
+            return f"found as '{self._entry.test}' expects{found}"
+        return f"no {anomaly} any more{nearby}"
 
     def _has_recurred(self, run: RunLine) -> bool:
-        return any(each.name == self._entry.anomaly for each in run.anomalies)
+        return any(finding.name == self._entry.anomaly for finding in run.anomalies)
 
     def _shows_failure(self, run: RunLine) -> bool:
         return self._has_recurred(run) or self._decide(run).verdict is Verdict.INVALID

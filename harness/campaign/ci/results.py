@@ -82,24 +82,25 @@ def make_untested(name: str, reason: str, asked: int = 0) -> SuiteTestResult:
 
 
 def add_details(failure: FailedRun, expected: Expectation) -> FailedRun:
-    """Return the failure with the anomaly and the report that its run directory holds."""
+    """Return the failure with the names of its unexpected anomalies. If its run directory can be read, add
+    the most severe of those anomalies and the path of the report.
+    """
     unexpected = expected.list_unexpected(failure.run.anomalies)
     failure = msgspec.structs.replace(failure, unexpected=tuple(unexpected))
     if failure.run.dir is None:
         return failure
-    folder = Path(failure.run.dir)
+    directory = Path(failure.run.dir)
     try:
-        anomalies = store.read_result(folder, RunResult).anomalies
+        anomalies = store.read_result(directory, RunResult).anomalies
     except (OSError, msgspec.MsgspecError):
         return failure
-    worst = (each for each in anomalies if each.name in unexpected[:1])
-    report = folder / "report.html"
+
+    # Some anomalies of that name may be excused by the setting that they are blamed on.
+    most_severe = [anomaly for anomaly in anomalies if anomaly.name in unexpected[:1]]
+    unexcused = (a for a in most_severe if expected.list_unexpected(group_anomalies_by_name([a])))
+    report = directory / "report.html"
     return msgspec.structs.replace(
-        failure,
-        anomaly=next(
-            (each for each in worst if expected.list_unexpected(group_anomalies_by_name([each]))), None
-        ),
-        report=shorten_path(report) if report.exists() else None,
+        failure, anomaly=next(unexcused, None), report=shorten_path(report) if report.exists() else None
     )
 
 

@@ -40,6 +40,11 @@ from .suite import Suite, SuiteTest
 
 SEARCH_SHARE = 0.5
 """The fraction of the budget that searches for stale corpus entries may use before the tests have run."""
+_MAX_FAILURES = 3
+"""The number of a test's failing seeds that are rerun and reported."""
+_NOT_DETERMINISTIC = (
+    "two runs with the same seed produced different histories: this is a bug in chaos or a plug-in"
+)
 
 
 class SuiteRunner:
@@ -77,6 +82,7 @@ class SuiteRunner:
             Replay(name, entry, tests.get(entry.test), engine, self._after_search) for name, entry in corpus
         ]
         engine.run(((replay, replay.spec) for replay in replays), Replay.record)
+
         for replay in replays:
             if replay.search is not None:
                 replay.search.run(
@@ -113,32 +119,32 @@ class SuiteRunner:
         ]
 
     def _build_test_result_from_runs(self, test: SuiteTest, runs: list[RunLine]) -> SuiteTestResult:
-        required, doubts = test.to_requirements(), self._engine.list_doubts(len(runs), test.seeds)
-        decision = decide(runs, required, doubts=doubts)
-        finding, notes = _describe_checks(
-            test, runs, decide(runs, replace(required, limits=()), doubts=doubts)
-        )
-        expected, limits = decision.expected, decision.limits
-        outcome, reason = OUTCOMES[decision.verdict], decision.reason
-        surprising = [run for run in runs if is_failure(run, expected)]
-        failures = tuple(add_details(self._rerun_failing_seed(test, run), expected) for run in surprising[:3])
-        deciding = [run for run in runs if run.seed == limits.seed]
-        if deciding and limits.verdict is Verdict.INVALID and deciding[0] not in surprising[:3]:
-            repro = format_repro(test.to_run_spec(limits.seed), deciding[0], test.schedule_file)
-            failures += (add_details(FailedRun(run=deciding[0], repro=repro, again=""), expected),)
+        """Decide a test from its runs, and rerun the seeds that failed it."""
+        required, omissions = test.to_requirements(), self._engine.list_doubts(len(runs), test.seeds)
+        decision = decide(runs, required, doubts=omissions)
+        outcome, reason, limits = OUTCOMES[decision.verdict], decision.reason, decision.limits
+
+        # Reports give each limit a row of its own, so they also need the finding without the limits.
+        without_limits = decide(runs, replace(required, limits=()), doubts=omissions)
+        finding, notes = _describe_checks(test, runs, without_limits)
+
+        failures = self._examine_failures(test, runs, decision)
         if not all(failure.deterministic for failure in failures):
-            flaw = "two runs with the same seed produced different histories: "
-            flaw += "this is a bug in chaos or a plug-in"
-            reason, finding = f"{reason}; {flaw}", f"{finding}; {flaw}"
+            reason, finding = f"{reason}; {_NOT_DETERMINISTIC}", f"{finding}; {_NOT_DETERMINISTIC}"
+
         notes += tuple(_list_caveats(test, runs))
-        if len(runs) < test.seeds and reason != self._engine.describe_omission(len(runs), test.seeds):
-            notes += (self._engine.describe_omission(len(runs), test.seeds),)
+        omission = self._engine.describe_omission(len(runs), test.seeds)
+        if len(runs) < test.seeds and reason != omission:
+            notes += (omission,)
         if outcome == UNKNOWN:
-            idle = [run for run in runs if run.verdict is Verdict.UNKNOWN][:1] or deciding
-            notes += tuple(pointer for run in idle for pointer in _list_pointers(test, run))
+            notes += tuple(_point_to_inconclusive_run(test, runs, limits.seed))
+
+        # The nodes' data is needed only to investigate a test that did not pass.
         if outcome == PASSED:
-            for folder in filter(None, (run.dir for run in runs if self._engine.owns(run.dir))):
-                remove_node_data(Path(folder))
+            for run in runs:
+                if run.dir and self._engine.owns(run.dir):
+                    remove_node_data(Path(run.dir))
+
         return SuiteTestResult(
             name=test.name,
             outcome=outcome,
@@ -150,38 +156,56 @@ class SuiteRunner:
             seconds=round(sum(run.wall_seconds for run in runs), 2),
             notes=notes,
             unrecovered=next((run.dir for run in runs if run.unrecovered), None),
-            advice=select_advice(runs, expected),
+            advice=select_advice(runs, decision.expected),
             not_shown=list_unshown_hazards(runs) or msgspec.UNSET,
             finding=msgspec.UNSET if finding == reason else finding,
             limits=limits.readings if runs and limits.readings else msgspec.UNSET,
             outage_s=_find_longest_outage_s(runs) or msgspec.UNSET,
         )
 
+    def _examine_failures(
+        self, test: SuiteTest, runs: list[RunLine], decision: Decision
+    ) -> tuple[FailedRun, ...]:
+        """Return the first runs with unexpected anomalies, after a rerun, and a run that exceeded a limit."""
+        expected, limits = decision.expected, decision.limits
+        failing = [run for run in runs if is_failure(run, expected)][:_MAX_FAILURES]
+        failures = [add_details(self._rerun_failing_seed(test, run), expected) for run in failing]
+
+        worst = next((run for run in runs if run.seed == limits.seed), None)
+        if worst is not None and limits.verdict is Verdict.INVALID and worst not in failing:
+            repro = format_repro(test.to_run_spec(worst.seed), worst, test.schedule_file)
+            failures.append(add_details(FailedRun(run=worst, repro=repro, again=""), expected))
+        return tuple(failures)
+
     def _rerun_failing_seed(self, test: SuiteTest, run: RunLine) -> FailedRun:
+        """Repeat a failing seed: once in simulation, where it must give the same history, or `repeat` times
+        on a real backend, to count how often the failure recurs.
+        """
         spec = test.to_run_spec(run.seed)
-        same = True
-        seen: list[RunLine] = []
-        more = 1 if registry.is_simulated(test.backend) else test.repeat
-        self._engine.run(((n, spec) for n in range(more)), lambda _, again: seen.append(again), anew=True)
-        if not more:
+        is_simulated = registry.is_simulated(test.backend)
+        count = 1 if is_simulated else test.repeat
+        reruns: list[RunLine] = []
+        self._engine.run(((n, spec) for n in range(count)), lambda _, rerun: reruns.append(rerun), anew=True)
+
+        is_same = True
+        if not count:
             again = "not run again: repeat = 0"
-        elif not seen:
+        elif not reruns:
             again = f"not run again: {self._engine.omission_reason or BUDGET_SPENT}"
-        elif registry.is_simulated(test.backend):
-            same = seen[0].history_digest == run.history_digest
-            again = "the same history when run again" if same else "a DIFFERENT history when run again"
+        elif is_simulated:
+            is_same = reruns[0].history_digest == run.history_digest
+            again = "the same history when run again" if is_same else "a DIFFERENT history when run again"
         else:
-            again = f"recurred in {sum(bool(r.anomalies) for r in seen)} of {len(seen)} more runs"
-        return FailedRun(
-            run=run,
-            repro=format_repro(spec, run, test.schedule_file),
-            again=again,
-            deterministic=same,
-        )
+            again = f"recurred in {sum(bool(r.anomalies) for r in reruns)} of {len(reruns)} more runs"
+
+        repro = format_repro(spec, run, test.schedule_file)
+        return FailedRun(run=run, repro=repro, again=again, deterministic=is_same)
 
 
 def _describe_checks(test: SuiteTest, runs: list[RunLine], checks: Decision) -> tuple[str, tuple[str, ...]]:
-    """Return what a test has found apart from its limits, and the notes on that."""
+    """Return a phrase for what a test has found, and any notes on it. `checks` is its decision without the
+    limits.
+    """
     if checks.verdict is not Verdict.VALID:
         return checks.reason, ()
 
@@ -214,10 +238,13 @@ def _list_caveats(test: SuiteTest, runs: list[RunLine]) -> Iterator[str]:
         yield "the machine was busy, which can make outages longer"
 
 
-def _list_pointers(test: SuiteTest, run: RunLine) -> Iterator[str]:
-    yield f"reproduce: {format_repro(test.to_run_spec(run.seed), run, test.schedule_file)}"
-    if run.dir and (report := Path(run.dir) / "report.html").exists():
-        yield f"report: {shorten_path(report)}"
+def _point_to_inconclusive_run(test: SuiteTest, runs: list[RunLine], limit_seed: int | None) -> Iterator[str]:
+    """Yield the command and the report of the first `unknown` run, or else of the run with `limit_seed`."""
+    inconclusive = [run for run in runs if run.verdict is Verdict.UNKNOWN][:1]
+    for run in inconclusive or [run for run in runs if run.seed == limit_seed]:
+        yield f"reproduce: {format_repro(test.to_run_spec(run.seed), run, test.schedule_file)}"
+        if run.dir and (report := Path(run.dir) / "report.html").exists():
+            yield f"report: {shorten_path(report)}"
 
 
 def _find_longest_outage_s(runs: list[RunLine]) -> float:

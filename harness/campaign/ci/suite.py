@@ -147,29 +147,40 @@ def load_suite(
         if not isinstance(given, Mapping):
             raise UserError(f"{path} has no section [{SECTION}]")
     given = _distribute_seed(given, seed)
+
     try:
-        tests = convert_config_data_to_type(given.get("tests", []), list[dict[str, Any]], "tests")
-        front_ends = _find_front_ends(given)
-        entries = {
-            key: convert_config_data_to_type(given[key], list[dict[str, Any]], key) for key in front_ends
-        }
-        rest = {name: value for name, value in given.items() if name not in ("tests", *entries)}
-        has_tests = any(key in given for key in ("tests", "audits", "compose", "programs")) or any(
-            entries.values()
-        )
-        suite = convert_config_data_to_type({**rest, "tests": []} if has_tests else rest, Suite)
-        found = [_parse_suite_test_entry(one, f"tests[{n}]", path.parent) for n, one in enumerate(tests)]
-        for key, front_end in front_ends.items():
-            for n, one in enumerate(entries[key]):
-                found.append(_parse_front_end_entry(front_end, one, f"{key}[{n}]", path.parent))
-        suite = msgspec.structs.replace(suite, tests=tuple(resolution.test for resolution in found))
+        suite, resolutions = _parse_suite(given, path.parent)
+        _validate_suite(suite)
     except UserError as error:
         raise UserError(f"{path}: {error}") from None
-    _validate_suite(suite, path)
-    for resolution in found:
+
+    for resolution in resolutions:
         report(resolution)
     completed = (msgspec.structs.replace(test, expect=test.complete_expectation()) for test in suite.tests)
     return msgspec.structs.replace(suite, tests=tuple(completed))
+
+
+def _parse_suite(given: Mapping[str, Any], folder: Path) -> tuple[Suite, list[Resolution[SuiteTest]]]:
+    """Convert the content of a suite file, and return the suite and the resolution of each of its tests.
+    The entries of front ends, such as `[[apps]]`, become tests too.
+    """
+    tables = list[dict[str, Any]]
+    tests = convert_config_data_to_type(given.get("tests", []), tables, "tests")
+    front_ends = _find_front_ends(given)
+    entries = {key: convert_config_data_to_type(given[key], tables, key) for key in front_ends}
+
+    # The tests are added below. A file without any entries is rejected here, because it lacks `tests`.
+    options = {name: value for name, value in given.items() if name not in ("tests", *entries)}
+    if any(key in given for key in ("tests", "audits", "compose", "programs")) or any(entries.values()):
+        options["tests"] = []
+    suite = convert_config_data_to_type(options, Suite)
+
+    resolutions = [_parse_suite_test_entry(test, f"tests[{n}]", folder) for n, test in enumerate(tests)]
+    for key, front_end in front_ends.items():
+        for n, entry in enumerate(entries[key]):
+            resolutions.append(_parse_front_end_entry(front_end, entry, f"{key}[{n}]", folder))
+    suite = msgspec.structs.replace(suite, tests=tuple(resolution.test for resolution in resolutions))
+    return suite, resolutions
 
 
 def _distribute_seed(given: Mapping[str, Any], override: int | None) -> dict[str, Any]:
@@ -179,13 +190,13 @@ def _distribute_seed(given: Mapping[str, Any], override: int | None) -> dict[str
     def with_seed(entry: Any) -> Any:
         if not isinstance(entry, Mapping):
             return entry
-        own = {key for key in entry if key.replace("_", "-") in ("seed", "first-seed")}
+        seed_keys = {key for key in entry if key.replace("_", "-") in ("seed", "first-seed")}
         if override is None:
-            return entry if own else {**entry, **default}
-        return {**{key: entry[key] for key in entry if key not in own}, "seed": override}
+            return entry if seed_keys else {**entry, **default}
+        return {**{key: entry[key] for key in entry if key not in seed_keys}, "seed": override}
 
     return {
-        key: list(map(with_seed, each)) if isinstance(each, list) else each for key, each in given.items()
+        key: list(map(with_seed, value)) if isinstance(value, list) else value for key, value in given.items()
     }
 
 
@@ -198,9 +209,11 @@ def split_command(command: str, at: str) -> list[str]:
 
 
 def _parse_suite_test_entry(given: Mapping[str, Any], at: str, folder: Path) -> Resolution[SuiteTest]:
+    """Parse one `[[tests]]` entry. If it explores an adapter on a real backend, it is an `AdapterSearch`."""
     start = _make_test_with_default_options(given, at, folder)
     resolution = build_test_from_user_options(_default_nemesis(given), start, at=at, folder=folder)
     test = resolution.test
+
     is_adapter = registry.is_adapter_file_path(test.system) and not registry.is_simulated(test.backend)
     if test.explore is not None and is_adapter:
         fields = frozenset(parse_test_options(given, SuiteTest, at=at, folder=folder))
@@ -218,7 +231,7 @@ def _find_front_ends(given: Mapping[str, Any]) -> dict[str, FrontEnd]:
     """Return the front ends that have entries in the suite file, by their keys."""
     if given.keys() <= set(Suite.__struct_encode_fields__):
         return {}  # Most suites need not pay for importing them.
-    return {each.suite_key: each for each in list_front_ends() if each.suite_key in given}
+    return {end.suite_key: end for end in list_front_ends() if end.suite_key in given}
 
 
 def _parse_front_end_entry(
@@ -267,32 +280,37 @@ def _prefix_messages_with_test_name(
     )
 
 
-def _validate_suite(suite: Suite, path: Path) -> None:
+def _validate_suite(suite: Suite) -> None:
+    """Raise `UserError` for an invalid option or test, so that the suite fails before any test has run."""
     if not (suite.tests or suite.audits or suite.compose or suite.programs):
-        raise UserError(f"{path}: no [[tests]] are defined")
+        raise UserError("no [[tests]] are defined")
     for key, jobs in (("jobs", suite.jobs), ("cores", suite.cores)):
         if jobs is not None and jobs < 1:
-            raise UserError(f"{path}: {key}: expected at least 1, got {jobs}")
+            raise UserError(f"{key}: expected at least 1, got {jobs}")
     if suite.jobs is not None and suite.cores is not None:
-        raise UserError(f"{path}: 'cores' is the former name of 'jobs': remove it")
+        raise UserError("'cores' is the former name of 'jobs': remove it")
+
     names = [test.name for test in suite.tests]
-    known = registry.list_anomaly_names()
+    anomaly_names = registry.list_anomaly_names()
     for test in suite.tests:
         try:
             if names.count(test.name) > 1:
                 raise UserError("another test has the same name")
-            parse_expected_anomalies(test.expect, known)
-            if (test.parse_limits() or test.fail_on_not_shown) and test.explore is not None:
-                raise UserError(
-                    "explore: a search checks no limits or hazards: move them to a test with seeds"
-                )
-            spec = test.to_run_spec()
-            if test.explore is not None:
-                parse_duration_ms(str(test.explore), "explore")
-                if not isinstance(test, AdapterSearch) and (reason := find_reason_against_branching(spec)):
-                    raise UserError(f"explore: {reason}: change the test, or remove 'explore'")
-                spec = msgspec.structs.replace(spec, nemesis="none")
-            resolve_plan(spec)
-            test.to_requirements()
+            parse_expected_anomalies(test.expect, anomaly_names)
+            _validate_test(test)
         except UserError as error:
-            raise UserError(f"{path}: test '{test.name}': {error}") from None
+            raise UserError(f"test '{test.name}': {error}") from None
+
+
+def _validate_test(test: SuiteTest) -> None:
+    """Raise `UserError` if the test's runs cannot be planned, or if its conditions are invalid."""
+    if (test.parse_limits() or test.fail_on_not_shown) and test.explore is not None:
+        raise UserError("explore: a search checks no limits or hazards: move them to a test with seeds")
+    spec = test.to_run_spec()
+    if test.explore is not None:
+        parse_duration_ms(str(test.explore), "explore")
+        if not isinstance(test, AdapterSearch) and (reason := find_reason_against_branching(spec)):
+            raise UserError(f"explore: {reason}: change the test, or remove 'explore'")
+        spec = msgspec.structs.replace(spec, nemesis="none")  # A search chooses its own faults.
+    resolve_plan(spec)
+    test.to_requirements()

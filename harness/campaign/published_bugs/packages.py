@@ -71,11 +71,13 @@ def _apply_patch(side: Side, directory: Path) -> None:
 
 
 def _install(side: Side, directory: Path) -> None:
+    """Create `directory` with the side's drivers and its Python, Node.js or Go libraries, and patch them."""
     directory.mkdir()
     for path in _list_driver_files(side) if side.driver else ():
         copy = directory / path.relative_to(_find_driver_directory(side))
         copy.parent.mkdir(exist_ok=True)
         shutil.copy(path, copy)
+
     if side.pip:
         run_package_manager((sys.executable, "-m", "venv", str(directory)), "install Python's venv module")
         run_package_manager((str(directory / "bin" / "pip"), "install", "--quiet", *side.pip), REMEDY)

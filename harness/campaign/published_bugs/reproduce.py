@@ -57,6 +57,7 @@ def reproduce_bug(
     """
     affected_libraries = install_libraries(bug.affected)
     control_libraries = install_libraries(bug.control)
+
     affected: list[Trial] = []
     for seed in count(first_seed):
         affected.append(_run_side(bug, bug.affected, affected_libraries, seed, out / bug.name / "affected"))
@@ -64,10 +65,12 @@ def reproduce_bug(
         is_found = any(_shows_bug(bug, trial) for trial in affected)
         if len(affected) >= runs and (is_found or sum(t.wall_seconds for t in affected) >= SEARCH_LIMIT_S):
             break
+
     control: list[Trial] = []
     for trial in affected:
         control.append(_run_side(bug, bug.control, control_libraries, trial.seed, out / bug.name / "control"))
         report(bug.control, control[-1])
+
     hits = [_shows_bug(bug, trial) for trial in affected]
     until_found = affected[: hits.index(True) + 1] if any(hits) else affected
     measured = Measurement(
@@ -106,6 +109,7 @@ def _run_side(bug: PublishedBug, side: Side, libraries: Path | None, seed: int, 
     arguments = [*build_arguments(bug, side, libraries), "--seed", str(seed), "--out", str(out), "--json"]
     if arguments[0] == "test":  # Another anomaly must not end the run before it shows this bug.
         arguments += ["--set", f"{VIOLATION_WAIT.name}=0"]
+
     with subprocess.Popen(
         [sys.executable, "-m", "chaos_harness", *arguments],
         env=build_environment(libraries),
@@ -121,6 +125,8 @@ def _run_side(bug: PublishedBug, side: Side, libraries: Path | None, seed: int, 
         raise KeyboardInterrupt
     if process.returncode not in (VALID, INVALID, UNKNOWN) or not output.strip():
         raise UserError(f"{bug.name}: the run of {bug.software} {side.label} failed: fix the error above")
+
+    # `chaos client` reports a row for each guarantee, and the other commands a list of runs.
     result = msgspec.json.decode(output.splitlines()[-1])
     if "rows" in result:
         return _convert_guarantee(result, seed)

@@ -79,9 +79,12 @@ class Case(msgspec.Struct, frozen=True):
 
     @property
     def size(self) -> Size:
+        """The measures by which shrinking decides whether one case is smaller than another."""
         spec = self.spec
         faults = () if spec.schedule is None else spec.schedule.faults
         times = [spec.time_limit_ms, *(f.at_ms for f in faults), *(f.duration_ms or 0 for f in faults)]
+        settings = [name for name in spec.settings if name != OPS_LIMIT]
+        fault_details = sum(len(f.params) + len(f.conditions) for f in faults)
         return Size(
             is_of_commands=registry.load("workloads", spec.workload).runs_commands,
             faults=len(faults),
@@ -92,10 +95,7 @@ class Case(msgspec.Struct, frozen=True):
             nodes=spec.nodes,
             time_ms=spec.time_limit_ms,
             fault_ms=sum(spec.time_limit_ms if f.duration_ms is None else f.duration_ms for f in faults),
-            details=len([k for k in spec.settings if k != OPS_LIMIT])
-            + (spec.rate != 0)
-            + len(spec.bugs)
-            + sum(len(f.params) + len(f.conditions) for f in faults),
+            details=len(settings) + (spec.rate != 0) + len(spec.bugs) + fault_details,
             digits=sum(count_significant_digits(ms) for ms in times),
         )
 

@@ -102,6 +102,7 @@ class RepeatedSearch(Search):
                 self.first = self.first.count_passed_or_failed_run(seen is not None)
                 found = found or seen
                 self._tell(f"came back in {self.first}", found or case, self._budget.runs)
+
         if not self.first.failed and self.first.runs:
             raise UserError(
                 f"'{self._anomaly}' did not come back in {format_count(self.first.runs, 'run')}, "
@@ -119,50 +120,53 @@ class RepeatedSearch(Search):
         if registry.load("workloads", self._case.spec.workload).runs_commands:
             rounds = [FAULT_PASSES, FAULT_PASSES]
         for passes in rounds:
-            way = self._shrink_stepwise(passes)
-            self._case = self._smallest_reliable_case(way)
-            if len(way) == 1 and not self.first.runs:
+            cases = self._shrink_stepwise(passes)
+            self._case = self._smallest_reliable_case(cases)
+            if len(cases) == 1 and not self.first.runs:
                 self._case = self._measure_original_failure_rate(self._case) or self._case
                 # The failure rate now determines how many runs each candidate needs, so retry them all.
                 self._tried.clear()
-            elif self._case is way[-1]:
+            elif self._case is cases[-1]:
                 return
 
     def _shrink_stepwise(self, passes: Sequence[Pass]) -> list[Case]:
-        """Return the current case followed by successively smaller cases that each failed at least once."""
-        way = [self._case]
-        for each in passes:
+        """Apply each pass a few times. Return the current case, followed by the successively smaller cases
+        that each failed at least once.
+        """
+        cases = [self._case]
+        for shrink_pass in passes:
             for _ in range(MAX_STEPS_PER_PASS):
-                if (
-                    each.shorten is propose_fewer_operations
-                    and self._case.operations <= SMALL_OPERATION_COUNT
-                ):
+                if not self._is_worth_trying(shrink_pass):
                     break
-                if each.shorten is propose_tiny_runs and self._case.size.faults > FEW_FAULTS:
-                    break
-                smaller = self._apply_shrinking_pass(each, self._case, seeds=1)
+                smaller = self._apply_shrinking_pass(shrink_pass, self._case, seeds=1)
                 if smaller is None:
                     break
                 self._case = smaller
-                way.append(smaller)
-                self._tell(each.name, smaller, self._budget.runs)
-        return way
+                cases.append(smaller)
+                self._tell(shrink_pass.name, smaller, self._budget.runs)
+        return cases
 
-    def _smallest_reliable_case(self, way: Sequence[Case]) -> Case:
+    def _is_worth_trying(self, shrink_pass: Pass) -> bool:
+        if shrink_pass.shorten is propose_fewer_operations:
+            return self._case.operations > SMALL_OPERATION_COUNT
+        return shrink_pass.shorten is not propose_tiny_runs or self._case.size.faults <= FEW_FAULTS
+
+    def _smallest_reliable_case(self, cases: Sequence[Case]) -> Case:
         """Binary-search a list of successively smaller failing cases for the smallest one that fails often
         enough. The first case in the list is assumed to qualify.
         """
-        holds = 0
-        fails = len(way)
-        asked = fails - 1
-        while holds + 1 < fails:
-            if self._does_case_fail_often_enough(way[asked]):
-                holds = asked
+        reliable = 0
+        unreliable = len(cases)
+        # Begin with the smallest case, which ends the search at once if it is reliable.
+        index = unreliable - 1
+        while reliable + 1 < unreliable:
+            if self._does_case_fail_often_enough(cases[index]):
+                reliable = index
             else:
-                fails = asked
-                self._mark_candidate_as_tried(way[asked].spec)
-            asked = (holds + fails) // 2
-        return way[holds]
+                unreliable = index
+                self._mark_candidate_as_tried(cases[index].spec)
+            index = (reliable + unreliable) // 2
+        return cases[reliable]
 
     def _does_case_fail_often_enough(self, case: Case) -> bool:
         often = FailureRate()
@@ -177,32 +181,34 @@ class RepeatedSearch(Search):
                 often = often.count_passed_or_failed_run(seen is not None)
         return enough
 
-    def _apply_shrinking_pass(self, each: Pass, case: Case, seeds: int) -> Case | None:
+    def _apply_shrinking_pass(self, shrink_pass: Pass, case: Case, seeds: int) -> Case | None:
         """Run the smaller candidates that one shrinking pass proposes, in parallel batches. Stop at the
         first batch in which a candidate fails, and return its smallest failing case.
         """
-        left = list(
-            islice(
-                self._iter_untried_candidates(each.shorten(case)),
-                None if each.ladder else MAX_CANDIDATES_PER_PASS,
-            )
-        )
-        times = self.first.passes_to_discard
-        most = max(1, self._cores.cores // times)
-        while left and self._budget.fraction_spent < SHRINK_BUDGET_FRACTION and not self._budget.is_exhausted:
-            # If the candidates are ordered by size, sample the remaining ones evenly.
-            steps = [len(left) * (n + 1) // (most + 1) for n in range(most)] if each.ladder else range(most)
-            chosen = [at for at in dict.fromkeys(steps) if at < len(left)]
-            seen = list(
-                self._run_smaller_candidate_specs([left[at] for at in chosen for _ in range(times)], case)
-            )
-            shown = [next(filter(None, seen[n * times : (n + 1) * times]), None) for n in range(len(chosen))]
-            silent = max((at for at, found in zip(chosen, shown, strict=False) if found is None), default=-1)
-            for spec in left[: silent + 1] if each.ladder else (left[at] for at in chosen):
-                self._mark_candidate_as_tried(spec)
-            if any(shown):
-                return next(filter(None, shown))
-            left = left[chosen[-1] + 1 :]
+        is_ordered = shrink_pass.ladder  # Its candidates grow in size.
+        untried = self._iter_untried_candidates(shrink_pass.shorten(case))
+        candidates = list(islice(untried, None if is_ordered else MAX_CANDIDATES_PER_PASS))
+
+        # The failure may not recur in every run, so each candidate gets several.
+        repeats = self.first.passes_to_discard
+        batch_size = max(1, self._cores.cores // repeats)
+        budget = self._budget
+        while candidates and budget.fraction_spent < SHRINK_BUDGET_FRACTION and not budget.is_exhausted:
+            batch = _choose_batch(len(candidates), batch_size, is_ordered=is_ordered)
+            specs = [candidates[index] for index in batch for _ in range(repeats)]
+            results = list(self._run_smaller_candidate_specs(specs, case))
+            failures = [
+                next(filter(None, results[n * repeats : (n + 1) * repeats]), None) for n in range(len(batch))
+            ]
+
+            # In an ordered pass, a candidate that did not fail also rules out all smaller ones.
+            passed = [index for index, failure in zip(batch, failures, strict=True) if failure is None]
+            for index in range(max(passed, default=-1) + 1) if is_ordered else batch:
+                self._mark_candidate_as_tried(candidates[index])
+
+            if any(failures):
+                return next(filter(None, failures))
+            candidates = candidates[batch[-1] + 1 :]
         return None
 
     def _run_smaller_candidate_specs(self, specs: Sequence[Spec], than: Case | None) -> Iterator[Case | None]:
@@ -211,8 +217,10 @@ class RepeatedSearch(Search):
 
         Callers must consume every result, because an abandoned run would keep a core busy.
         """
-        within = takewhile(lambda _: not self._budget.is_exhausted, specs)
-        with closing(self._cores.run_in_order(self._count_runs_against_budget(within), self.root)) as runs:
+        within_budget = takewhile(lambda _: not self._budget.is_exhausted, specs)
+        with closing(
+            self._cores.run_in_order(self._count_runs_against_budget(within_budget), self.root)
+        ) as runs:
             for spec, run in runs:
                 if run is None:
                     yield None
@@ -225,3 +233,9 @@ class RepeatedSearch(Search):
                 else:
                     self._failed.append(run)
                     yield found
+
+
+def _choose_batch(count: int, size: int, *, is_ordered: bool) -> list[int]:
+    """Return up to `size` of `count` indices: evenly spaced ones if `is_ordered`, or else the first."""
+    indices = [count * (n + 1) // (size + 1) for n in range(size)] if is_ordered else range(size)
+    return [index for index in dict.fromkeys(indices) if index < count]

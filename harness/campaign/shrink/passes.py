@@ -77,8 +77,8 @@ def propose_single_episodes(case: Case) -> Iterator[Spec]:
     positions = case.named or ()
     named = tuple(faults[position] for position in positions)
     groups = [named, faults[min(positions) : max(positions) + 1]] if named else []
-    episodes = [each.faults for each in split_into_episodes(0, faults)]
-    groups += sorted(episodes, key=lambda each: not any(fault in named for fault in each))
+    episodes = [episode.faults for episode in split_into_episodes(0, faults)]
+    groups += sorted(episodes, key=lambda episode: not any(fault in named for fault in episode))
     return _propose_groups(case, groups)
 
 
@@ -97,16 +97,20 @@ def propose_fewer_bursts(case: Case) -> Iterator[Spec]:
     overlaps many others seldom fails by itself, so this pays before single faults are tried.
     """
     faults = _get_scheduled_faults(case)
-    groups = [each.faults for each in split_into_episodes(0, faults)]
-    if len(groups) < 2 or not any(each.condition == "healthy" for f in faults for each in f.start_conditions):
+    bursts = [episode.faults for episode in split_into_episodes(0, faults)]
+    # A burst begins with a wait for a healthy cluster. Only its first fault has that, so no burst is split.
+    has_bursts = any(wait.condition == "healthy" for fault in faults for wait in fault.start_conditions)
+    if len(bursts) < 2 or not has_bursts:
         return
-    # Only the first fault of a burst waits for the recovery, so no burst is split.
+
+    # Try the bursts that are involved in the anomaly together, and then each burst alone, those first.
     named = [faults[position] for position in case.named or ()]
-    involved = [group for group in groups if any(fault in named for fault in group)]
-    together = [fault for group in involved for fault in group] if len(involved) > 1 else []
-    yield from _propose_groups(case, [together, *sorted(groups, key=lambda group: group not in involved)])
-    for group in reversed(groups):
-        yield _build_spec_with_faults(case, tuple(fault for fault in faults if fault not in group))
+    involved = [burst for burst in bursts if any(fault in named for fault in burst)]
+    together = [fault for burst in involved for fault in burst] if len(involved) > 1 else []
+    yield from _propose_groups(case, [together, *sorted(bursts, key=lambda burst: burst not in involved)])
+
+    for burst in reversed(bursts):
+        yield _build_spec_with_faults(case, tuple(fault for fault in faults if fault not in burst))
 
 
 def _propose_only_faults(case: Case, few: Sequence[Fault]) -> Iterator[Spec]:
@@ -133,13 +137,16 @@ def propose_runs_with_fault_subsets(case: Case) -> Iterator[Spec]:
     named = [faults[position] for position in case.named or ()]
     if named:
         yield from _propose_only_faults(case, named)
+
     begun = [f for f in faults if case.detected_ms is None or f.at_ms < case.detected_ms]
-    for part in (4, 2):
-        if last := begun[-(len(begun) // part) :]:
+    for divisor in (4, 2):
+        if last := begun[-(len(begun) // divisor) :]:
             yield from _propose_only_faults(case, last)
-    for seed in range(1, FRESH_SEEDS + 1):
-        for spec in _propose_only_faults(case, named) if named else ():
-            yield msgspec.structs.replace(spec, seed=spec.seed + seed)
+
+    if named:
+        for offset in range(1, FRESH_SEEDS + 1):
+            for spec in _propose_only_faults(case, named):
+                yield msgspec.structs.replace(spec, seed=spec.seed + offset)
 
 
 def reduce_case(case: Case) -> Iterator[Spec]:
@@ -265,6 +272,7 @@ def propose_runs_with_simpler_faults(case: Case) -> Iterator[Spec]:
 
 
 def _generate_simpler_faults(fault: Fault) -> Iterator[Fault]:
+    """Yield variants of a fault with fewer parameters or conditions, a shorter time or a rounder start."""
     if len(fault.params) > 1:
         yield msgspec.structs.replace(fault, params={})
     for name in fault.params:
@@ -323,15 +331,20 @@ def _get_partition_and_key_names(spec: Spec) -> dict[tuple[str, str], None]:
 def _retarget_faults(
     spec: Spec, before: dict[tuple[str, str], None], left: dict[tuple[str, str], None]
 ) -> Spec:
-    """Redirect faults that target a removed partition or key to the first remaining one."""
+    """Redirect faults that target a removed partition or key to the first remaining one.
+
+    `before` and `left` are the former and the remaining targets, as pairs such as `("leader", "orders/0")`.
+    """
     if spec.schedule is None:
         return spec
-    first = dict(reversed(left))
-    renamed = {f"({name})": f"({first[f]})" for f, name in before if (f, name) not in left and f in first}
+    first_left = dict(reversed(left))
+    removed = [(function, name) for function, name in before if (function, name) not in left]
+    renamed = {f"({name})": f"({first_left[f]})" for f, name in removed if f in first_left}
+
     faults = []
     for fault in spec.schedule.faults:
         selector = fault.selector
-        for gone, name in renamed.items():
-            selector = selector.replace(gone, name)
+        for old, new in renamed.items():
+            selector = selector.replace(old, new)
         faults.append(msgspec.structs.replace(fault, selector=selector))
     return msgspec.structs.replace(spec, schedule=Schedule(tuple(faults)))

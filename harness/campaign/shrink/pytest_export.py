@@ -57,17 +57,15 @@ def render_test_file(
     fault schedule. `often` is the measured failure rate if the backend is nondeterministic.
     """
     spec = msgspec.structs.replace(mask_secrets_in_spec(spec), system=relative_adapter_path(spec.system))
-    times = 1 if often is None else often.runs_needed_to_reproduce_failure
-    again = (
-        ""
-        if often is None
-        else _AGAIN.format(
-            system=_escape_for_docstring(spec.system),
-            backend=spec.backend,
-            times=times,
-            recurrence=f"recurred in {often}" if often.runs else "was seen once, and not repeated",
-        )
-    )
+
+    # A nondeterministic failure may need several runs to recur.
+    times, again = 1, ""
+    if often is not None:
+        times = often.runs_needed_to_reproduce_failure
+        recurrence = f"recurred in {often}" if often.runs else "was seen once, and not repeated"
+        system = _escape_for_docstring(spec.system)
+        again = _AGAIN.format(system=system, backend=spec.backend, times=times, recurrence=recurrence)
+
     return _TEMPLATE.format(
         anomaly=anomaly,
         workload=spec.workload,

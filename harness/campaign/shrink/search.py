@@ -71,7 +71,9 @@ class Search:
         self._tell = tell
         self._passes = passes
         self._tried: set[bytes] = set()
+        """The candidates that need not be run again, as canonical JSON."""
         self._case: Case
+        """The smallest failing case so far."""
 
     def run(self, case: Case, *, is_verified: bool = False) -> ShrinkResult:
         """Shrink the case. Unless it `is_verified`, first repeat it, and raise `UserError` if it does not
@@ -118,16 +120,16 @@ class Search:
         progress. Return True if the case got smaller.
         """
         before = self._case
-        for each in self._passes:
-            seeds = 1 if own_seed else each.seeds
-            while (smaller := self._apply_shrinking_pass(each, self._case, seeds)) is not None:
+        for shrink_pass in self._passes:
+            seeds = 1 if own_seed else shrink_pass.seeds
+            while (smaller := self._apply_shrinking_pass(shrink_pass, self._case, seeds)) is not None:
                 self._case = smaller
-                self._tell(each.name, smaller, self._budget.runs)
+                self._tell(shrink_pass.name, smaller, self._budget.runs)
         return self._case is not before
 
-    def _apply_shrinking_pass(self, each: Pass, case: Case, seeds: int) -> Case | None:
+    def _apply_shrinking_pass(self, shrink_pass: Pass, case: Case, seeds: int) -> Case | None:
         return self._find_first_failing_candidate(
-            _with_several_seeds(each.shorten(case), case.spec.seed, seeds), than=case
+            _with_several_seeds(shrink_pass.shorten(case), case.spec.seed, seeds), than=case
         )
 
     def _find_first_failing_candidate(self, asked: Iterator[Spec], than: Case | None) -> Case | None:

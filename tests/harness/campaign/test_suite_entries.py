@@ -9,7 +9,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.campaign.ci.suite import load_suite
-from chaos_harness.harness.campaign.probe import Probe
+from chaos_harness.harness.campaign.probe import ServerFit
 from chaos_harness.harness.campaign.process_pool import ProcessPool
 from chaos_harness.harness.campaign.runs import sketch_run
 from chaos_harness.harness.cli import ci, ci_adapters, ci_audits, ci_programs
@@ -99,7 +99,9 @@ def test_a_key_that_a_simulated_search_ignores_causes_a_warning(key):
 
 def test_tests_that_differ_only_in_their_faults_share_one_probe_of_the_server(monkeypatch):
     probed = []
-    monkeypatch.setattr(ci_adapters, "fit_series", lambda spec: probed.append(spec) or Probe(spec, [], {}))
+    monkeypatch.setattr(
+        ci_adapters, "fit_series", lambda spec: probed.append(spec) or ServerFit(spec, [], {})
+    )
     pairs = [("register", "none"), ("register", "kill"), ("counter", "kill")]
     entry = '[[tests]]\nname = "{0} {1}"\nsystem = "store.toml"\nworkload = "{0}"\nnemesis = "{1}"\n'
     assert run_suite("".join(entry.format(*pair) for pair in pairs))[0] == 0
