@@ -21,7 +21,7 @@ import msgspec
 from chaos_harness.harness.api.bugs.releases import Difference, includes_anomaly
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.text.versions import Version, parse_version
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.tools.translation.settings import PATIENCE_MS

@@ -24,7 +24,7 @@ from ..harness.histories.analysis.fault_intervals import (
     find_fault_intervals,
 )
 from ..harness.run.checking.advice import collect_advice
-from ..harness.run.checking.verdict import RunResult
+from ..harness.run.checking.result import RunResult
 from ..harness.run.stored.reproduction import Reproduction, read_reproduction
 from .account.build import build_account
 from .account_markdown import format_fault_table

@@ -18,7 +18,7 @@ from ..harness.api.history.ops import Op
 from ..harness.api.node import NodeEvent
 from ..harness.api.text.masking import mask_secrets_in_nested_settings
 from ..harness.files.server_logs import LogLine
-from ..harness.run.checking.verdict import RunResult
+from ..harness.run.checking.result import RunResult
 from ..harness.run.stored.crash_state import CrashState, read_crash_state
 from .excerpt import MAX_OPERATIONS_SHOWN, read_history_around_anomalies, select_history_around_anomalies
 from .server_logs import read_timed_log_lines

@@ -16,8 +16,8 @@ from ..harness.api.topology import CLIENT_HOST_PREFIX
 from ..harness.faults.failovers import Failovers
 from ..harness.faults.overtaking import Overtaking
 from ..harness.faults.pacing import Wait
+from ..harness.run.checking.result import UNRECOVERED
 from ..harness.run.checking.tested import FaultTally, ReplicaTally, Tested
-from ..harness.run.checking.verdict import UNRECOVERED
 from .failovers import describe_failovers
 
 MAX_MISSED_CONDITIONS = 3

@@ -18,8 +18,8 @@ from ..api.probes import omits_probes
 from ..api.results import Anomaly, Blame, Result, Verdict
 from ..explain.flaws import list_flaws
 from ..run.checking.advice import AdviceEntry, collect_advice, merge_advice
+from ..run.checking.result import RunResult
 from ..run.checking.tested import Tested
-from ..run.checking.verdict import RunResult
 from ..run.outcome import Outcome
 
 

@@ -45,8 +45,8 @@ from ..run.checking.check_settings import (
     stored_checker_settings,
     validate_check_options,
 )
+from ..run.checking.result import RunResult
 from ..run.checking.signatures import accept_afterwards
-from ..run.checking.verdict import RunResult
 from ..run.outcome import Outcome
 from ..run.planning.accepted_flaws import validate_accepted_flaws
 from ..run.recording import Problem, Recording

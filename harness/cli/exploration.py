@@ -32,6 +32,7 @@ from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED
 from ..campaign.runs import Finding, describe_unrecovered_run
 from ..explain import needed_steps
+from ..run.checking.result import RunResult
 from ..run.checking.signatures import (
     NO_FAULT,
     has_signatures,
@@ -40,7 +41,6 @@ from ..run.checking.signatures import (
     narrow_signature,
 )
 from ..run.checking.situations import select_situations_of_workload
-from ..run.checking.verdict import RunResult
 from ..run.outcome import Outcome, load_stored_run_outcome
 from ..run.planning.config_parsing import parse_duration_ms
 from ..tools.explore.branching.start import find_reason_against_branching, run_branching_search

@@ -9,7 +9,7 @@ import msgspec
 
 from ..api.history.history import History
 from ..api.spec import Spec
-from .checking.verdict import RunResult
+from .checking.result import RunResult
 from .stored import store
 
 

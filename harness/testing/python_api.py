@@ -29,7 +29,7 @@ from ..histories.mapping.model import HistoryMapping, convert_to_history_mapping
 from ..run.checking.check_history import check_history, find_checkers_for_model
 from ..run.checking.check_options import reject_unused_options
 from ..run.checking.check_settings import find_setting_declarations, validate_check_options
-from ..run.checking.verdict import RunResult
+from ..run.checking.result import RunResult
 from ..run.outcome import Outcome
 from ..run.planning.plan import resolve_plan
 from ..run.reruns.determinism import HASH_SEED

@@ -96,7 +96,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.histories.mapping.model import HistoryMapping as HistoryMapping
     from chaos_harness.harness.nodes.external import run_external_node as run_external_node
     from chaos_harness.harness.nodes.process import run_node as run_node
-    from chaos_harness.harness.run.checking.verdict import RunResult as RunResult
+    from chaos_harness.harness.run.checking.result import RunResult as RunResult
     from chaos_harness.harness.testing.live_cluster import Running as Running
     from chaos_harness.harness.testing.live_cluster import cluster as cluster
     from chaos_harness.harness.testing.python_api import app as app
@@ -141,7 +141,7 @@ HOMES = {
     "harness.nodes.external": "run_external_node",
     "harness.api.node_process": "NodeFile",
     "harness.nodes.process": "run_node",
-    "harness.run.checking.verdict": "RunResult",
+    "harness.run.checking.result": "RunResult",
     "harness.asyncio_testing.decorator": "simulated",
     "harness.asyncio_testing.cluster": "SimulatedCluster",
     "harness.asyncio_testing.running": "running",

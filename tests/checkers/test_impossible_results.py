@@ -19,7 +19,7 @@ from chaos_harness.harness.api.checker import CUSTOM_MODEL
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.history.details import FIELD_MEANINGS
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.run.checking import unchecked_fields, verdict
+from chaos_harness.harness.run.checking import one_checker, unchecked_fields
 
 SUBJECTS = {f"model {name}": generate for name, generate in MODELS.items()}
 SUBJECTS |= {f"checker {name}": generate for name, generate in CHECKERS.items()}
@@ -202,11 +202,11 @@ def test_the_property_fails_without_a_survey(
 def test_the_property_fails_without_the_anomalies_of_a_checker(
     subject: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run_checker = verdict.run_checker
+    run_checker = one_checker.run_checker
 
     def find_nothing(*arguments):
         result = run_checker(*arguments)
         return msgspec.structs.replace(result, verdict=Verdict.VALID, anomalies=(), reason=None)
 
-    monkeypatch.setattr(verdict, "run_checker", find_nothing)
+    monkeypatch.setattr(one_checker, "run_checker", find_nothing)
     assert list_misses(subject, "json", 0, tmp_path / "history")

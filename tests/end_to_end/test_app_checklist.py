@@ -14,7 +14,7 @@ import pytest
 
 import chaos_harness
 from chaos_harness.harness.api.scenarios import ScenarioResult
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from tests.checkers.app.app_runs import list_codes
 
 EXAMPLES = Path(__file__).parents[2] / "examples" / "python"

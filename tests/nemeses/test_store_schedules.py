@@ -9,7 +9,7 @@ import pytest
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 
 INVERSION = Schedule(

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from chaos_harness.harness.api.results import Anomaly, Result, TimelineEntry, Verdict
 from chaos_harness.harness.cli.group import chaos
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.stored.reproduction import Reproduction, write_reproduction
 from chaos_harness.reports.bug_report import write_bug_report
 

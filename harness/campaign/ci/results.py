@@ -12,7 +12,7 @@ from ...api.results import Anomaly, Verdict
 from ...api.spec import Spec
 from ...api.text.formatting import shorten_path
 from ...run.checking.advice import AdviceEntry
-from ...run.checking.verdict import RunResult
+from ...run.checking.result import RunResult
 from ...run.stored import store
 from ...run.stored.repro import format_repro_command
 from ..expect import Expectation

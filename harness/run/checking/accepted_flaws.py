@@ -9,7 +9,7 @@ import msgspec
 from ...api.failures import FLAW, is_accepted
 from ...api.results import Anomaly, ControlRun, Result, Verdict, combine_verdicts
 from ...explain.flaws import RunControl
-from .verdict import RunResult
+from .result import RunResult
 
 NO_CONTROL = "no-valid-control"
 """The code of the problem that a run has only accepted flaws, but no valid run without them."""

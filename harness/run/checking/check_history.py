@@ -32,6 +32,7 @@ from ...histories.mapping.model import HistoryMapping
 from ...histories.mapping.report import MappingReport
 from ...histories.normalize.conventions import drop_ignored_operations
 from ..stored import store
+from .result import RunResult
 from .unchecked_fields import (
     add_coverage_to_report,
     add_field_checks,
@@ -40,7 +41,7 @@ from .unchecked_fields import (
     list_unchecked,
     needs_all_records,
 )
-from .verdict import RunResult, compute_verdict
+from .verdict import compute_verdict
 from .weak_history import NO_VALUES
 
 

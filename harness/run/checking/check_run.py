@@ -44,6 +44,7 @@ from ..secrets import mask_secrets_in_spec
 from .accepted_flaws import waive_flaws
 from .hazards import list_hazards
 from .impact import measure_impact
+from .result import RunResult
 from .signatures import has_signatures
 from .situations import list_unreachable_situations
 from .slowdown import find_slowdown
@@ -54,7 +55,7 @@ from .tested import (
     count_final_reads_per_replica,
     measure_achieved_operation_rate,
 )
-from .verdict import RunResult, compute_verdict
+from .verdict import compute_verdict
 
 
 def check_and_explain(

@@ -23,7 +23,7 @@ from ...impact.leaders import find_deposing_faults
 from ...impact.loss import add_loss, is_accepted
 from ...impact.service import measure_service
 from ..recording import READS_SKIPPED, Phases
-from .verdict import RunResult
+from .result import RunResult
 
 
 def measure_impact(

@@ -13,7 +13,7 @@ TIMED_ANOMALIES = frozenset({"producer-stuck", "consumer-stuck", "rebalance-stuc
 
 
 def list_timed_anomalies(results: Iterable[Result]) -> tuple[str, ...]:
-    """Return the names of the violations that `doubt_timed_anomalies` removes."""
+    """Return the names of the violations that `withdraw_timed_anomalies` removes."""
     names = {each.name for result in results for each in result.anomalies if not each.allowed}
     return tuple(sorted(names & TIMED_ANOMALIES))
 
@@ -22,7 +22,7 @@ def describe_unproven(names: Iterable[str]) -> str:
     return f"the machine was too overloaded to prove {', '.join(names)}: repeat the run with less load"
 
 
-def doubt_timed_anomalies(result: Result) -> Result:
+def withdraw_timed_anomalies(result: Result) -> Result:
     """Remove the timed anomalies from a result, which becomes `unknown` unless another violation remains."""
     timed = [each for each in result.anomalies if each.name in TIMED_ANOMALIES and not each.allowed]
     if not timed:

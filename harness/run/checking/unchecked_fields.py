@@ -30,7 +30,7 @@ from ...histories.importing import Reading
 from ...histories.mapping.model import HistoryMapping
 from ...histories.mapping.report import MappingReport
 from ...histories.normalize.conventions import match_operation_name
-from .verdict import RunResult
+from .result import RunResult
 
 MAX_GUESSED_OPERATIONS: Final = 50_000
 """A longer history is checked only with the meanings that the user states, because that check is slow."""

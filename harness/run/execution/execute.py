@@ -41,11 +41,11 @@ from ..checking.check_run import check_and_explain, summarize_tested
 from ..checking.event_pairs import find_event_pairs
 from ..checking.fault_windows import effective_spans
 from ..checking.limits import describe_limits
+from ..checking.result import RunResult
 from ..checking.subjects import find_unreached_subjects, find_unseen_expiries
 from ..checking.tested import (
     describe_unknown_subjects,
 )
-from ..checking.verdict import RunResult
 from ..health.exit_causes import ExitCauses
 from ..outcome import Outcome
 from ..planning.disk_images import (

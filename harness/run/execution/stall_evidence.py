@@ -11,8 +11,8 @@ from ...api.results import Verdict
 from ...api.text.masking import mask_secrets_in_text
 from ...drivers.system import KAFKA
 from ..checking.overload import TIMED_ANOMALIES
+from ..checking.result import RunResult
 from ..checking.stuck_clients import find_stuck_clients
-from ..checking.verdict import RunResult
 from ..clients.attempts import is_hang
 from ..recording import READS_SKIPPED, RECOVERY_TIMEOUT, Recording
 from .context import RunContext

@@ -16,7 +16,7 @@ from ...api.probes import PROBE_INTERVAL, omits_probes
 from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.text.formatting import shorten_path
-from ..checking.verdict import RunResult
+from ..checking.result import RunResult
 from ..outcome import Outcome
 from ..stored import store
 

@@ -18,7 +18,7 @@ from ...api.errors import UserError
 from ...api.probes import pin_schedule
 from ...api.results import AblationResult, Anomaly, Verdict
 from ...api.text.versions import parse_series
-from ..checking.verdict import RunResult
+from ..checking.result import RunResult
 from ..execution.execute import repeat_with_settings
 from ..outcome import Outcome
 from ..planning.plan import Plan, get_chaos_version, resolve_plan

@@ -21,8 +21,8 @@ from ...api.schedule import Condition, Fault, Schedule
 from ...api.settings import ANY
 from ...api.spec import Spec
 from ...campaign.runs import Finding, group_anomalies_by_name
+from ...run.checking.result import RunResult
 from ...run.checking.signatures import get_signature, list_faults
-from ...run.checking.verdict import RunResult
 from ...run.execution.execute import execute_spec
 from ...run.planning.overtime import OVERTIME
 from ...run.planning.plan import Plan

@@ -23,7 +23,8 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult, compute_verdict
+from chaos_harness.harness.run.checking.result import RunResult
+from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.testing.pytest_options import RunOptions
 from chaos_harness.harness.tools.app.front_end import build_app_test

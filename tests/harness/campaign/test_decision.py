@@ -13,9 +13,10 @@ from chaos_harness.harness.campaign.coverage import MIN_RUNS_FOR_COVERAGE, Cover
 from chaos_harness.harness.campaign.decision import Requirements, decide, require_no_recurrence
 from chaos_harness.harness.campaign.limits import Limit
 from chaos_harness.harness.campaign.runs import Finding, sketch_run, summarize_run
+from chaos_harness.harness.run.checking.result import STILL_FAILING, RunResult
 from chaos_harness.harness.run.checking.signatures import ACCEPT_AS
-from chaos_harness.harness.run.checking.verdict import STILL_FAILING, Problem, RunResult
 from chaos_harness.harness.run.outcome import Outcome
+from chaos_harness.harness.run.recording import Problem
 from tests.seeds import examples
 
 VALID, INVALID, UNKNOWN = Verdict.VALID, Verdict.INVALID, Verdict.UNKNOWN

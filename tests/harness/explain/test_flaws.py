@@ -17,7 +17,7 @@ from chaos_harness.harness.api.results import (
 )
 from chaos_harness.harness.explain.flaws import list_flaws, name_flaws, summarize_control
 from chaos_harness.harness.run.checking.accepted_flaws import waive_flaws
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.recording import Problem
 from chaos_harness.reports.blame import describe_blame
 from chaos_harness.systems.broker.system import BrokerSystem

@@ -7,7 +7,8 @@ from typing import Any
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.history.ops import Op
-from chaos_harness.harness.run.checking.verdict import RunResult, compute_verdict
+from chaos_harness.harness.run.checking.result import RunResult
+from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 SEEN = list(range(20))
 

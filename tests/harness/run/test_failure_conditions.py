@@ -8,7 +8,7 @@ import pytest
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.reruns import failure_conditions

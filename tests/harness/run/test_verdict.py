@@ -9,7 +9,8 @@ from history_story import SEEN, Story
 from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Verdict
-from chaos_harness.harness.run.checking.verdict import compute_verdict, effective_spans
+from chaos_harness.harness.run.checking.fault_windows import effective_spans
+from chaos_harness.harness.run.checking.verdict import compute_verdict
 from chaos_harness.harness.run.recording import Problem
 
 pytestmark = pytest.mark.usefixtures("toy")

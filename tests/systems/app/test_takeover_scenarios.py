@@ -8,7 +8,7 @@ from simulated_runs import build_spec, summarize
 
 from chaos_harness.harness.api.scenarios import FIRST_CRASH, ScenarioResult
 from chaos_harness.harness.api.schedule import Schedule
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.tools.app.checklist.ownership import Ownership

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 import chaos_harness
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from tests.systems.app.causes.trials import assert_diagnosed, list_advice
 
 pytestmark = pytest.mark.campaign

@@ -9,7 +9,7 @@ import pytest
 from chaos_harness.checkers.transactions.models import get_forbidden_anomalies
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_and_check_planned_run
 from chaos_harness.harness.run.planning.plan import resolve_plan
 

@@ -20,7 +20,7 @@ from ....impact.service import collect_requests, sample_requests
 from ....impact.spans import SECOND, Span, Spans
 from ....impact.traffic import list_requests
 from ....run.checking.fault_windows import FaultWindow, effective_spans
-from ....run.checking.verdict import RunResult
+from ....run.checking.result import RunResult
 from ....run.planning.plan import resolve_plan
 from ....run.stored import store
 from .failures import FAILED_WRITE, LOSSES, PARTITION, Harm, Scenario

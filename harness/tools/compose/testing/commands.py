@@ -17,7 +17,7 @@ from ....api.text.masking import mask_registered_secrets, mask_secrets_in_text
 from ....api.workload import Completion, fail, ok
 from ....histories.mapping.model import HistoryMapping
 from ....run.checking.check_history import check_history, find_checkers_for_model
-from ....run.checking.verdict import RunResult
+from ....run.checking.result import RunResult
 from .. import settings
 from ..cluster.cluster import ComposeCluster
 from ..cluster.processes import CommandResult

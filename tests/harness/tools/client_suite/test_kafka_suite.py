@@ -7,7 +7,7 @@ from chaos_harness.harness.api.checker import CheckContext
 from chaos_harness.harness.api.diagnosis.blame import assign_blame_to_anomalies
 from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Anomaly, Result, Verdict
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.tools.client_suite.error_codes import find_error_codes
 from chaos_harness.harness.tools.client_suite.guarantees import (

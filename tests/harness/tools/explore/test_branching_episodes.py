@@ -14,7 +14,7 @@ from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.runs import Finding, RunLine, summarize_run
 from chaos_harness.harness.faults.actions import list_actions
 from chaos_harness.harness.faults.moves import Move
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.outcome import Outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan

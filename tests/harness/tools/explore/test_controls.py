@@ -15,9 +15,9 @@ from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.runs import Finding
 from chaos_harness.harness.cli import explore
 from chaos_harness.harness.faults.failovers import Failovers
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.checking.signatures import narrow_signature
 from chaos_harness.harness.run.checking.tested import Tested as RunCoverage
-from chaos_harness.harness.run.checking.verdict import RunResult
 from chaos_harness.harness.tools.crash_states.results import StateSearch
 from chaos_harness.harness.tools.explore import short_runs
 from chaos_harness.harness.tools.explore.causes import find_proof_ns

@@ -8,7 +8,7 @@ import pytest
 
 from chaos_harness.checkers.app.causes.table import load_table
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from tests.systems.app.causes.trials import (
     EXACTLY_ONCE,

@@ -14,7 +14,7 @@ import pytest
 
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.nodes.jars import Jars, build_java_command
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from tests.conformance.apache_kafka import MISSING, VERSION
 from tests.systems.app.causes.trials import EXACTLY_ONCE, assert_diagnosed, list_advice, trial

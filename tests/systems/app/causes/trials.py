@@ -13,7 +13,7 @@ from chaos_harness.checkers.app.causes.table import load_table
 from chaos_harness.harness.api.advice import Advice
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from tests.systems.app.simulated_runs import build_spec
 
 DEFAULTS = {

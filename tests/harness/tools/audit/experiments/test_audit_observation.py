@@ -10,7 +10,7 @@ import pytest
 from chaos_harness.harness.api.results import Anomaly, KnownFlaw
 from chaos_harness.harness.api.schedule import Fault
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.verdict import RunResult
+from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.stored import store
 from chaos_harness.harness.tools.audit.experiments.failures import Scenario, ScenarioGroup
