@@ -241,6 +241,11 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """For an invalid history whose check was also inconclusive, the result without its anomalies."""
 
 
+def list_violations(results: Iterable[Result]) -> list[Anomaly]:
+    """Return the anomalies of the results, without those that are allowed."""
+    return [anomaly for result in results for anomaly in result.anomalies if not anomaly.allowed]
+
+
 def add_violations(result: Result, anomalies: Sequence[Anomaly]) -> Result:
     """Return a result with its anomalies. A violation makes it invalid, whatever its doubts."""
     if all(anomaly.allowed for anomaly in anomalies):

@@ -36,9 +36,9 @@ from .result import RunResult
 from .unchecked_fields import (
     add_coverage_to_report,
     add_field_checks,
-    add_unchecked_to_verdict,
     check_guesses,
     list_unchecked,
+    name_unchecked,
     needs_all_records,
 )
 from .verdict import compute_verdict
@@ -155,7 +155,7 @@ class _Request:
             result = compute_verdict(
                 history, context, self.checkers, scheduled=fired or None, strict=self.strict
             )
-        result.sim_seconds = round(history.end_ns / 1e9, 3)
+        result = msgspec.structs.replace(result, sim_seconds=round(history.end_ns / 1e9, 3))
         report = msgspec.structs.replace(one.report, assumptions=(*one.report.assumptions, *notes))
         return CheckedHistory(history, result, report)
 
@@ -187,8 +187,8 @@ class _Request:
         coverage = check_guesses(
             fields, recheck, operations=checked.history.outcome_counts.total(), source=name
         )
-        add_unchecked_to_verdict(checked.result, coverage, strict=self.strict)
-        return checked._replace(report=add_coverage_to_report(checked.report, coverage))
+        result = name_unchecked(checked.result, coverage, strict=self.strict)
+        return CheckedHistory(checked.history, result, add_coverage_to_report(checked.report, coverage))
 
 
 def _check_with_fast_loader(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -14,16 +14,14 @@ from ...api.config.real_defaults import DEFAULTS, EXTENDED, REAL
 from ...api.diagnosis.blame import fill_default_settings
 from ...api.history.history import History
 from ...api.impact import MAX_MEASURES, Impact
-from ...api.results import Verdict
+from ...api.results import Result
 from ...api.settings import Value
 from ...api.spec import Spec
 from ...api.system import System
 from ...impact.evidence import collect_evidence, get_kinds
 from ...impact.leaders import find_deposing_faults
-from ...impact.loss import add_loss, is_accepted
+from ...impact.loss import add_loss
 from ...impact.service import measure_service
-from ..recording import READS_SKIPPED, Phases
-from .result import RunResult
 
 
 def measure_impact(
@@ -31,35 +29,29 @@ def measure_impact(
     system: System,
     history: History,
     context: CheckContext,
-    result: RunResult,
-    phases: Phases,
+    results: Sequence[Result],
+    *,
+    is_read_back: bool,
 ) -> Impact:
+    """Measure what the faults cost. Unless all data `is_read_back`, the loss is only a lower bound."""
     workload = registry.load("workloads", spec.workload)
     config = fill_default_settings(workload, fill_default_settings(system, spec.config))
     given = merge_profile_with_user_settings(spec.profile, spec.settings, spec.system, system)
-    checkers = (each.checker for each in result.results if each.checker in registry.list_names("checkers"))
+
+    checkers = (result.checker for result in results if result.checker in registry.list_names("checkers"))
     waits = [
         wait for name in checkers for wait in registry.load("checkers", name).list_waits(history, context)
     ]
     service = measure_service(history, collect_evidence(history, context, workload, waits))
-    # A final phase may also write, and a write that it aborts leaves `read_back_ns` unset.
-    has_accepted = any(is_accepted(anomaly) for each in result.results for anomaly in each.anomalies)
-    is_read_back = phases.read_back_ns is not None or (result.verdict is Verdict.VALID and not has_accepted)
-    is_read_back &= not result.unread_because and all(each.code != READS_SKIPPED for each in result.problems)
 
-    has_anomalies = any(each.anomalies for each in result.results)
+    has_anomalies = any(result.anomalies for result in results)
     is_leaderless = system.is_leaderless(config)
     deposing = find_deposing_faults(history, context, spec.nodes, is_leaderless) if has_anomalies else ()
     service = add_loss(
-        service,
-        history,
-        result.results,
-        is_read_back=is_read_back,
-        kinds=get_kinds(context),
-        deposing=deposing,
+        service, history, results, is_read_back=is_read_back, kinds=get_kinds(context), deposing=deposing
     )
 
-    own = workload.measure(history, msgspec.structs.replace(context, config=config), result.results)
+    own = workload.measure(history, msgspec.structs.replace(context, config=config), results)
     return msgspec.structs.replace(
         service,
         measures=tuple(own[:MAX_MEASURES]),

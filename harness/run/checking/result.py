@@ -41,6 +41,7 @@ from ...api.results import (
     ControlRun,
     Result,
     Verdict,
+    list_violations,
 )
 from ...faults.tolerance import ToleranceExceeded
 from ...files.server_logs import LogLine
@@ -220,7 +221,7 @@ class RunResult(msgspec.Struct, kw_only=True):
     @property
     def anomalies(self) -> list[Anomaly]:
         """The anomalies that are violations, excluding those that the configuration allows."""
-        return [a for r in self.results for a in r.anomalies if not a.allowed]
+        return list_violations(self.results)
 
 
 def _find_incomplete_check(result: Result) -> Result | None:

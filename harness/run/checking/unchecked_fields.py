@@ -30,7 +30,9 @@ from ...histories.importing import Reading
 from ...histories.mapping.model import HistoryMapping
 from ...histories.mapping.report import MappingReport
 from ...histories.normalize.conventions import match_operation_name
+from ..recording import Problem
 from .result import RunResult
+from .verdict import revise_verdict
 
 MAX_GUESSED_OPERATIONS: Final = 50_000
 """A longer history is checked only with the meanings that the user states, because that check is slow."""
@@ -143,17 +145,15 @@ def needs_all_records(fields: Sequence[Unchecked], history: History) -> bool:
     return bool(fields) and isinstance(history, FileHistory) and history.outcome_counts.total() <= limit
 
 
-def add_unchecked_to_verdict(result: RunResult, coverage: Coverage, *, strict: bool) -> None:
-    """Name the unchecked fields in a valid result, which becomes `unknown` if the check is strict."""
+def name_unchecked(result: RunResult, coverage: Coverage, *, strict: bool) -> RunResult:
+    """Return a valid result with the names of its unchecked fields. They make a strict check `unknown`."""
     if not coverage.unchecked:
-        return
+        return result
     phrase = describe_fields(coverage.unchecked)
-    if strict:
-        result.verdict = Verdict.UNKNOWN
-        result.reason = f"no violation was found, but these are unchecked: {phrase}"
-        result.reason_codes = (UNCHECKED,)
-    else:
-        result.unchecked = phrase
+    if not strict:
+        return msgspec.structs.replace(result, unchecked=phrase)
+    problem = Problem(f"no violation was found, but these are unchecked: {phrase}", code=UNCHECKED)
+    return revise_verdict(result, result.results, [problem])
 
 
 def add_coverage_to_report(report: MappingReport, coverage: Coverage) -> MappingReport:

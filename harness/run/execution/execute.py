@@ -34,15 +34,14 @@ from ...api.text.formatting import shorten_path
 from ...api.text.masking import mask_secrets_in_text
 from ...client_log import ClientLog, capture_client_log
 from ...explain.flaws import RunControl, summarize_control
-from ...explain.guard import explaining
 from ...faults.ticks import TickedInjector
-from ...files.server_logs import find_server_failures
-from ..checking.check_run import check_and_explain, summarize_tested
+from ...files.server_logs import LogLine, find_server_failures
+from ..checking.check_run import check_and_explain
 from ..checking.event_pairs import find_event_pairs
-from ..checking.fault_windows import effective_spans
 from ..checking.limits import describe_limits
 from ..checking.result import RunResult
 from ..checking.subjects import find_unreached_subjects, find_unseen_expiries
+from ..checking.summary import summarize_tested
 from ..checking.tested import (
     describe_unknown_subjects,
 )
@@ -62,7 +61,7 @@ from .run_paths import expand_run_directory_placeholder
 from .runner import Runner
 from .shared_servers import lock_servers
 from .signals import handle_interrupts
-from .stall_evidence import add_stall_evidence
+from .stall_evidence import collect_stall_evidence
 from .two_runs import execute_both_ways
 
 SHARED_KEYS = (
@@ -124,6 +123,7 @@ def execute_and_check_planned_run(
     _prepare_faults(plan)
     started = time.monotonic()
     interrupt = interrupt or Interrupt()
+
     folder, history, recording = _execute(plan, root, begun, interrupt, observe, on_tick, ends_early)
     if recording.probing is not None and recording.probing.changes_other_keys:
         # The trial writes cannot be undone, so the run starts again on a new cluster.
@@ -133,19 +133,17 @@ def execute_and_check_planned_run(
         plan = resolve_plan(spec)
         folder, history, recording = _execute(plan, root, begun, interrupt, observe, on_tick, ends_early)
         recording.remarks.append(SHARED_KEYS)
+
     _collect_failures(plan, history, recording, folder)
     if folder is not None:
         _store_recording(recording, folder)
+
     # The plan lacks the faults that a search adds.
     can_repeat = plan.backend.simulated and on_tick is None and not is_control and not interrupt.requested
     run_control = partial(_run_without_flaws, plan, interrupt, strict=strict) if can_repeat else None
-    result = _check_run(plan, history, recording, run_control, strict=strict)
-    _add_coverage(result, plan, history, recording)
-    with explaining(recording.cleanup):
-        add_stall_evidence(result, history, recording, folder)
-    result.interrupted = interrupt.requested
-    _add_repro_commands(result, plan, asked, history, folder)
-    _add_run_details(result, plan, recording, wall_seconds=time.monotonic() - started)
+    checked = _check_run(plan, history, recording, run_control, strict=strict)
+    result = _describe_run(checked, plan, asked, history, recording, folder, interrupt, started)
+
     if folder is not None:
         _store_result(result, plan, recording, folder)
     pairs = _pairs_by_episode(plan, recording)
@@ -240,46 +238,72 @@ def _check_run(
     )
 
 
-def _add_coverage(result: RunResult, plan: Plan, history: History, recording: Recording) -> None:
-    result.tested = summarize_tested(plan, history, recording, result.impact or None)
-    result.remarks += tuple(describe_unknown_subjects(history, plan.topology.subjects, plan.topology.logs))
-    result.remarks += tuple(describe_limits(plan, result.tested.absences or (), result.anomalies))
-    if recording.scenarios:
-        effective = {window.fault for window in effective_spans(history)}
-        result.tested.checklist = plan.workload.summarize_scenarios(
-            recording.scenarios, plan.topology, plan.spec.config, effective
-        )
-        assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
+def _describe_run(
+    checked: RunResult,
+    plan: Plan,
+    asked: Spec,
+    history: History,
+    recording: Recording,
+    folder: Path | None,
+    interrupt: Interrupt,
+    started: float,
+) -> RunResult:
+    """Return the result of the check together with what only the execution knows: what the run tested, how
+    to repeat it, and what its files show. None of that affects the verdict.
+    """
+    violations = checked.anomalies
+    tested = summarize_tested(plan, history, recording, checked.impact or None)
+    if tested.checklist:
+        assign_anomalies_to_scenarios(tested.checklist, violations, checked.results)
+    stuck_clients, stacks = collect_stall_evidence(checked, history, recording, folder)
+    remarks = [
+        *describe_unknown_subjects(history, plan.topology.subjects, plan.topology.logs),
+        *describe_limits(plan, tested.absences or (), violations),
+    ]
 
-
-def _add_repro_commands(
-    result: RunResult, plan: Plan, asked: Spec, history: History, folder: Path | None
-) -> None:
-    result.repro = repro.format_repro_command(asked, schedule_file=_get_schedule_path(folder))
-    if folder is not None and result.anomalies:
-        result.confirm = repro.format_confirm_command(plan.spec, plan.system, folder) or msgspec.UNSET
+    # These commands repeat the run, or vary it to narrow down the cause of a violation.
+    schedule_file = _get_schedule_path(folder)
+    confirm = without_faults = ""
+    if folder is not None and violations:
+        confirm = repro.format_confirm_command(plan.spec, plan.system, folder)
     if history.injected_faults and not plan.backend.simulated:
-        result.without_faults = repro.format_faultless_command(asked, result.anomalies) or msgspec.UNSET
-    driven = repro.format_driver_command(asked, plan, result.anomalies, _get_schedule_path(folder))
-    result.with_driver = driven or msgspec.UNSET
+        without_faults = repro.format_faultless_command(asked, violations)
+    with_driver = repro.format_driver_command(asked, plan, violations, schedule_file)
+    wall_seconds = time.monotonic() - started
 
+    server_failures: tuple[LogLine, ...] = ()
+    history_digest = None
+    if folder is not None:
+        if plan.system.programs is not None:
+            server_failures = find_server_failures(folder, (node.name for node in plan.topology.nodes))
+        remarks += describe_unmodelled_operations(folder)
+        history_digest = hash_file(folder / store.HISTORY)
 
-def _add_run_details(result: RunResult, plan: Plan, recording: Recording, wall_seconds: float) -> None:
-    result.sim_seconds = round(recording.end_ns / 1e9, 3)
-    result.wall_seconds = round(wall_seconds, 3)
-    result.drawn = dict(plan.drawn)
-    result.phases = recording.phases
-    result.steps = recording.steps
-    result.trace_digest = recording.trace_digest
-    result.python = platform.python_version()
+    return msgspec.structs.replace(
+        checked,
+        tested=tested,
+        remarks=(*checked.remarks, *remarks),
+        stuck_clients=stuck_clients or msgspec.UNSET,
+        stacks=stacks or msgspec.UNSET,
+        server_failures=server_failures,
+        repro=repro.format_repro_command(asked, schedule_file=schedule_file),
+        confirm=confirm or msgspec.UNSET,
+        without_faults=without_faults or msgspec.UNSET,
+        with_driver=with_driver or msgspec.UNSET,
+        interrupted=interrupt.requested,
+        drawn=dict(plan.drawn),
+        phases=recording.phases,
+        steps=recording.steps,
+        sim_seconds=round(recording.end_ns / 1e9, 3),
+        wall_seconds=round(wall_seconds, 3),
+        history_digest=history_digest,
+        trace_digest=recording.trace_digest,
+        python=platform.python_version(),
+    )
 
 
 def _store_result(result: RunResult, plan: Plan, recording: Recording, folder: Path) -> None:
-    """Complete the result from the run's files, write it, and remove the node data of a valid run."""
-    if plan.system.programs is not None:
-        result.server_failures = find_server_failures(folder, (node.name for node in plan.topology.nodes))
-    result.remarks += tuple(describe_unmodelled_operations(folder))
-    result.history_digest = hash_file(folder / store.HISTORY)
+    """Write the result, and remove the node data of a valid run."""
     try:
         store.write_result(folder, result)
     except UserError as error:

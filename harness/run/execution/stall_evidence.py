@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
-
-import msgspec
 
 from ...api.history.history import History
 from ...api.results import Verdict
 from ...api.text.masking import mask_secrets_in_text
 from ...drivers.system import KAFKA
+from ...explain.guard import explaining
 from ..checking.overload import TIMED_ANOMALIES
 from ..checking.result import RunResult
-from ..checking.stuck_clients import find_stuck_clients
+from ..checking.stuck_clients import StuckClient, find_stuck_clients
 from ..clients.attempts import is_hang
 from ..recording import READS_SKIPPED, RECOVERY_TIMEOUT, Recording
 from .context import RunContext
@@ -33,17 +33,26 @@ async def dump_stacks(run: RunContext) -> None:
             run.recording.cleanup.append(f"cannot take the nodes' stacks: {type(error).__name__}: {error}")
 
 
-def add_stall_evidence(
+def collect_stall_evidence(
     result: RunResult, history: History, recording: Recording, folder: Path | None
-) -> None:
-    """Add the stuck clients to a result, and store the stacks unless nothing turned out to be stuck."""
+) -> tuple[tuple[StuckClient, ...], tuple[str, ...]]:
+    """Return the stuck clients of a run, and the names of the files in which this stores the nodes' stacks.
+    The stacks are dropped if nothing turned out to be stuck.
+    """
     if recording.attempts is None or result.verdict is Verdict.VALID:
-        return
-    clients = find_stuck_clients(result.anomalies, history, recording.attempts, recording.failures)
-    result.stuck_clients = clients or msgspec.UNSET
-    is_stuck = _has_hung(recording) or any(each.name in TIMED_ANOMALIES for each in result.anomalies)
-    if folder is None or not is_stuck:
-        return
+        return (), ()
+    clients: tuple[StuckClient, ...] = ()
+    files: list[str] = []
+    with explaining(recording.cleanup):
+        clients = find_stuck_clients(result.anomalies, history, recording.attempts, recording.failures)
+        has_timed_anomaly = any(anomaly.name in TIMED_ANOMALIES for anomaly in result.anomalies)
+        if folder is not None and (has_timed_anomaly or _has_hung(recording)):
+            files += _write_stacks(recording, folder)
+    return clients, tuple(files)
+
+
+def _write_stacks(recording: Recording, folder: Path) -> Iterator[str]:
+    """Write a file for each node's stacks, and yield its name."""
     for node, text in recording.stacks.items():
         path = folder / f"{node}.stacks.txt"
         try:
@@ -51,7 +60,7 @@ def add_stall_evidence(
         except OSError as error:
             recording.cleanup.append(f"cannot write {path}: {error.strerror}")
         else:
-            result.stacks = (*(result.stacks or ()), path.name)
+            yield path.name
 
 
 def _has_hung(recording: Recording) -> bool:

@@ -18,6 +18,7 @@ from chaos_harness.harness.api.results import (
 from chaos_harness.harness.explain.flaws import list_flaws, name_flaws, summarize_control
 from chaos_harness.harness.run.checking.accepted_flaws import waive_flaws
 from chaos_harness.harness.run.checking.result import RunResult
+from chaos_harness.harness.run.checking.verdict import revise_verdict
 from chaos_harness.harness.run.recording import Problem
 from chaos_harness.reports.blame import describe_blame
 from chaos_harness.systems.broker.system import BrokerSystem
@@ -57,8 +58,8 @@ def check(anomalies, evidence, controls=None, accept=(), problems=(), history=HI
     config = {"kafka.version": "4.4.0", **config}
     named = name_flaws(results, Observed(), config, history, (), run_control)
     result = RunResult(verdict=Verdict.INVALID, results=named, problems=problems)
-    waive_flaws(result, accept, run_control)
-    return result
+    waived = waive_flaws(named, accept, run_control)
+    return revise_verdict(result, waived) if waived else result
 
 
 def test_a_proven_flaw_takes_the_blame_from_a_setting():
