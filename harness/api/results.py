@@ -247,12 +247,14 @@ def list_violations(results: Iterable[Result]) -> list[Anomaly]:
 
 
 def add_violations(result: Result, anomalies: Sequence[Anomaly]) -> Result:
-    """Return a result with its anomalies. A violation makes it invalid, whatever its doubts."""
+    """Return a result with its anomalies. A violation makes it invalid, even if it was `unknown`."""
     if all(anomaly.allowed for anomaly in anomalies):
         return msgspec.structs.replace(result, anomalies=tuple(anomalies))
-    doubt = result.otherwise
+
+    # The inconclusive result is needed again if the violations are accepted.
+    otherwise = result.otherwise
     if result.verdict is Verdict.UNKNOWN:
-        doubt = msgspec.structs.replace(result, anomalies=(), measures={})
+        otherwise = msgspec.structs.replace(result, anomalies=(), measures={})
     return msgspec.structs.replace(
         result,
         verdict=Verdict.INVALID,
@@ -260,16 +262,16 @@ def add_violations(result: Result, anomalies: Sequence[Anomaly]) -> Result:
         reason=None,
         thin=False,
         reason_code=msgspec.UNSET,
-        otherwise=doubt,
+        otherwise=otherwise,
     )
 
 
-def restore_doubt(result: Result) -> Result:
+def restore_verdict(result: Result) -> Result:
     """Return an invalid result with the verdict that it would have had without its violations."""
-    if not (doubt := result.otherwise):
+    if not (other := result.otherwise):
         return msgspec.structs.replace(result, verdict=Verdict.VALID)
     return msgspec.structs.replace(
-        result, verdict=doubt.verdict, reason=doubt.reason, thin=doubt.thin, reason_code=doubt.reason_code
+        result, verdict=other.verdict, reason=other.reason, thin=other.thin, reason_code=other.reason_code
     )
 
 
@@ -327,21 +329,29 @@ def merge_results(results: Sequence[Result]) -> Result:
     if len(results) == 1:
         return results[0]
     verdict, _ = combine_verdicts(results)
-    undecided = [result for result in results if result.verdict is Verdict.UNKNOWN]
-    found: list[Anomaly] = []
+    reasons = (result.reason for result in results if result.verdict is verdict and result.reason)
+    unknown = [result for result in results if result.verdict is Verdict.UNKNOWN]
+    codes = (result.reason_code for result in unknown if result.reason_code)
+
+    anomalies: list[Anomaly] = []
+    remarks: list[Advice] = []
     for result in results:
-        before = {anomaly.name for anomaly in found}
-        found += [anomaly for anomaly in result.anomalies if anomaly.name not in before]
-    reasons = dict.fromkeys(
-        result.reason for result in results if result.verdict is verdict and result.reason
-    )
+        reported = {anomaly.name for anomaly in anomalies}
+        anomalies += [anomaly for anomaly in result.anomalies if anomaly.name not in reported]
+        remarks += result.remarks or ()
+
+    # As with anomalies, the first checker wins.
+    measures: dict[str, Any] = {}
+    for result in reversed(results):
+        measures.update(result.measures)
+
     return Result(
         checker=", ".join(result.checker for result in results),
         verdict=verdict,
-        reason="; ".join(reasons) or None,
-        anomalies=tuple(found),
-        measures={name: value for result in reversed(results) for name, value in result.measures.items()},
-        thin=bool(undecided) and all(result.thin for result in undecided),
-        reason_code=next((result.reason_code for result in undecided if result.reason_code), msgspec.UNSET),
-        remarks=tuple(remark for result in results for remark in result.remarks or ()) or msgspec.UNSET,
+        reason="; ".join(dict.fromkeys(reasons)) or None,
+        anomalies=tuple(anomalies),
+        measures=measures,
+        thin=bool(unknown) and all(result.thin for result in unknown),
+        reason_code=next(codes, msgspec.UNSET),
+        remarks=tuple(remarks) or msgspec.UNSET,
     )

@@ -95,7 +95,7 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
 
     def get_reason(self, *kinds: str) -> str | None:
         """Return the reason of the first objection that has one of these kinds."""
-        return next((each.reason for each in self.objections if each.kind in kinds), None)
+        return next((objection.reason for objection in self.objections if objection.kind in kinds), None)
 
 
 def decide(
@@ -107,37 +107,35 @@ def decide(
     interrupt. If the runs only stand for what was tested, `scope` describes that, as in "within 9 branches".
     """
     expected = resolve_expectation(required.expect or (), runs)
-    findings = list_findings(runs)
-    gaps = [*_find_gaps(runs, required), *(Objection("inconclusive", Verdict.UNKNOWN, d) for d in doubts)]
-    has_verdict = any(run.verdict is not Verdict.UNKNOWN for run in runs)
-    unproven = {name for run in runs for name in run.unproven or ()}
-    comparison = expected.compare(
-        expected.list_names(findings) if required.expect is not None else (),
-        unproven=unproven if required.expect or not required.allow_unproven else (),
-        corollaries=required.corollaries,
-        has_ended_early=len(runs) < required.seeds or bool(gaps) or not has_verdict,
-    )
-    objections = [*_find_mismatches(runs, expected, comparison, scope), *gaps]
-    # A required anomaly proves that the faults had an effect, which is all that their own situations do.
-    wanted = required.coverage.list_required(0 if expected.must else len(runs))
-    if never := Tally.from_runs(runs).unreached_requirements(wanted):
-        subject = "the search" if scope else format_count(len(runs), "run")
-        reason = f"{subject} never reached {', '.join(wanted[name] for name in never)}"
-        objections.append(Objection("unreached", Verdict.UNKNOWN, reason))
+    gaps = [*_find_gaps(runs, required), *map(_inconclusive, doubts)]
+    comparison = _compare_anomalies(runs, required, expected, has_gaps=bool(gaps))
+
     if not runs:
-        objections = [Objection("inconclusive", Verdict.UNKNOWN, NOT_RUN)]
-    elif required.expect is None and findings:
+        objections = [_inconclusive(NOT_RUN)]
+    elif required.expect is None and list_findings(runs):
+        # The only question was whether an anomaly occurs, and missing evidence cannot undo that.
         objections = []
+    else:
+        objections = [
+            *_find_mismatches(runs, expected, comparison, scope),
+            *_find_unconfirmed_causes(runs, expected),
+            *gaps,
+            *_find_unreached(runs, required.coverage, expected, scope),
+        ]
     # An expected anomaly that may be missing only for lack of evidence comes after that lack.
-    objections.sort(key=lambda each: (each.verdict is Verdict.UNKNOWN, each.kind == "missing"))
+    objections.sort(key=lambda objection: (objection.verdict is Verdict.UNKNOWN, objection.kind == "missing"))
+    verdict = merge_verdicts(objection.verdict for objection in objections)
+    reasons = [objections[0].reason if objections else _describe_pass(runs, expected, scope)]
+
+    # The reason of a limit that is not met comes first, unless the series fails without it.
     measured = [variant for run in runs for variant in _list_losses(run)]
     limits = check_limits(measured, required.limits, expected if required.fail_on_not_shown else None)
-    own = merge_verdicts(each.verdict for each in objections)
-    reasons = [objections[0].reason if objections else _describe_pass(runs, expected, scope)]
     if runs and limits.reason:
-        reasons.insert(bool(limits) or own is Verdict.INVALID, limits.reason)
+        is_decisive = limits.verdict is not Verdict.VALID and verdict is not Verdict.INVALID
+        reasons.insert(0 if is_decisive else 1, limits.reason)
+
     return Decision(
-        verdict=merge_verdicts([own, limits.verdict]),
+        verdict=merge_verdicts([verdict, limits.verdict]),
         reason="; ".join(reasons),
         objections=tuple(objections),
         limits=limits,
@@ -166,14 +164,18 @@ class FailureWatch:
         self._expected = parse_expected_anomalies(required.expect or ())
 
     def has_failed(self, run: RunLine) -> bool:
+        """Return True if this run exceeds a limit or has an unexpected anomaly, and remember its blame."""
+        required = self._required
         impacts = [variant.impact for variant in _list_losses(run) if variant.impact]
-        if any(limit.is_exceeded(impact) for limit in self._required.limits for impact in impacts):
+        if any(limit.is_exceeded(impact) for limit in required.limits for impact in impacts):
             return True
+
         expected = self._expected = self._expected.with_causes(run.anomalies, run.not_shown or ())
         # The anomaly that a corollary follows from may show in a later run.
-        implied = (n for a in expected.allowed_anomaly_names for n in self._required.corollaries.get(a, ()))
-        widened = msgspec.structs.replace(expected, may=(*expected.may, *implied))
-        return self._required.expect is not None and is_failure(run, widened)
+        causes = expected.allowed_anomaly_names
+        corollaries = (name for cause in causes for name in required.corollaries.get(cause, ()))
+        widened = msgspec.structs.replace(expected, may=(*expected.may, *corollaries))
+        return required.expect is not None and is_failure(run, widened)
 
 
 def _list_losses(run: RunLine) -> list[RunLine]:
@@ -186,24 +188,56 @@ def _list_losses(run: RunLine) -> list[RunLine]:
     ]
 
 
+def _inconclusive(reason: str) -> Objection:
+    return Objection("inconclusive", Verdict.UNKNOWN, reason)
+
+
 def _find_gaps(runs: Sequence[RunLine], required: Requirements) -> Iterator[Objection]:
     """Yield an objection for each kind of run that could hide an anomaly."""
     if any(run.interrupted for run in runs):
-        yield Objection("inconclusive", Verdict.UNKNOWN, "a run was interrupted")
+        yield _inconclusive("a run was interrupted")
+
     unknown = [run for run in runs if run.verdict is Verdict.UNKNOWN or run.incomplete]
-    allowed = required.allow_unknown
-    is_too_many = len(unknown) > allowed
-    if unknown and (is_too_many or (len(unknown) == len(runs) and allowed < required.seeds)):
-        note = f" ({allowed} allowed)" if allowed and is_too_many and len(unknown) < len(runs) else ""
-        cause = unknown[0].incomplete or unknown[0].reason
-        reason = f"{len(unknown)} of {len(runs)} runs were inconclusive{note}: {cause}"
-        yield Objection("inconclusive", Verdict.UNKNOWN, reason)
-    if not required.allow_unrecovered and (run := next((run for run in runs if run.unrecovered), None)):
-        reason = describe_unrecovered_run(f"with seed {run.seed}", run.reason)
+    if reason := _describe_too_many_unknown(unknown, len(runs), required):
+        yield _inconclusive(reason)
+
+    # `allow_unknown` may not cover the following kinds of run, however few they are.
+    unrecovered = next((run for run in runs if run.unrecovered), None)
+    if unrecovered and not required.allow_unrecovered:
+        reason = describe_unrecovered_run(f"with seed {unrecovered.seed}", unrecovered.reason)
         yield Objection("unrecovered", Verdict.UNKNOWN, reason)
-    if not required.allow_unchecked and (run := next((run for run in unknown if not run.thin), None)):
-        reason = f"the run with seed {run.seed} was inconclusive: {run.incomplete or run.reason}"
-        yield Objection("inconclusive", Verdict.UNKNOWN, reason)
+    unchecked = next((run for run in unknown if not run.thin), None)
+    if unchecked and not required.allow_unchecked:
+        cause = unchecked.incomplete or unchecked.reason
+        yield _inconclusive(f"the run with seed {unchecked.seed} was inconclusive: {cause}")
+
+
+def _describe_too_many_unknown(unknown: Sequence[RunLine], total: int, required: Requirements) -> str | None:
+    """Return a reason if more runs are inconclusive than allowed, or all although one needs a verdict."""
+    allowed = required.allow_unknown
+    is_all = len(unknown) == total
+    is_too_many = len(unknown) > allowed or (is_all and allowed < required.seeds)
+    if not unknown or not is_too_many:
+        return None
+    note = f" ({allowed} allowed)" if allowed and not is_all else ""
+    cause = unknown[0].incomplete or unknown[0].reason
+    return f"{len(unknown)} of {total} runs were inconclusive{note}: {cause}"
+
+
+def _compare_anomalies(
+    runs: Sequence[RunLine], required: Requirements, expected: Expectation, *, has_gaps: bool
+) -> Comparison:
+    """Compare the anomalies with the expectation. Only a complete series can disprove an expected one."""
+    found = expected.list_names(list_findings(runs)) if required.expect is not None else ()
+    unproven = {name for run in runs for name in run.unproven or ()}
+    has_verdict = any(run.verdict is not Verdict.UNKNOWN for run in runs)
+    is_complete = len(runs) >= required.seeds and has_verdict and not has_gaps
+    return expected.compare(
+        found,
+        unproven=unproven if required.expect or not required.allow_unproven else (),
+        corollaries=required.corollaries,
+        has_ended_early=not is_complete,
+    )
 
 
 def _find_mismatches(
@@ -220,17 +254,23 @@ def _find_mismatches(
         yield Objection("unexpected", Verdict.INVALID, reason)
     if run := next((run for run in runs if run.verdict is Verdict.INVALID and not run.anomalies), None):
         yield Objection("unexpected", Verdict.INVALID, f"seed {run.seed} is invalid: {run.reason}")
+
     if comparison.unproven:
         yield Objection("unproven", Verdict.UNKNOWN, describe_unproven(comparison.unproven))
     elif comparison.missing:
         where = scope or f"in {format_count(len(runs), 'run')}"
         reason = f"these expected anomalies were not found {where}: {', '.join(comparison.missing)}"
         yield Objection("missing", comparison.verdict, reason)
-    confirmed = [_drop_unconfirmed_blame(run) for run in runs]
+
+
+def _find_unconfirmed_causes(runs: Sequence[RunLine], expected: Expectation) -> Iterator[Objection]:
+    """Yield an objection for each anomaly that is only allowed through blame that no control run confirms."""
+    confirmed = list_findings([_drop_unconfirmed_blame(run) for run in runs])
     strict = msgspec.structs.replace(expected, unsafe=frozenset())
-    strict = strict.with_causes(list_findings(confirmed), list_unshown_hazards(runs))
-    doubtful = set(strict.list_unexpected(list_findings(confirmed))) - set(expected.list_unexpected(findings))
-    for name in sorted(doubtful):
+    strict = strict.with_causes(confirmed, list_unshown_hazards(runs))
+
+    unexpected_anyway = expected.list_unexpected(list_findings(runs))
+    for name in sorted(set(strict.list_unexpected(confirmed)).difference(unexpected_anyway)):
         reason = (
             f"{name} may have another cause than the expected anomalies, because a run with the safe setting "
             f"was inconclusive or not possible: expect 'may {name}' to allow it anyway"
@@ -240,10 +280,22 @@ def _find_mismatches(
 
 def _drop_unconfirmed_blame(run: RunLine) -> RunLine:
     findings = (
-        msgspec.structs.replace(each, settings=()) if each.name in (run.unconfirmed or ()) else each
-        for each in run.anomalies
+        msgspec.structs.replace(finding, settings=()) if finding.name in (run.unconfirmed or ()) else finding
+        for finding in run.anomalies
     )
     return msgspec.structs.replace(run, anomalies=tuple(findings))
+
+
+def _find_unreached(
+    runs: Sequence[RunLine], coverage: Coverage, expected: Expectation, scope: str
+) -> Iterator[Objection]:
+    """Yield an objection if no run reached some of the required situations."""
+    # A required anomaly proves that the faults had an effect, which is all that their own situations do.
+    wanted = coverage.list_required(0 if expected.must else len(runs))
+    if never := Tally.from_runs(runs).unreached_requirements(wanted):
+        subject = "the search" if scope else format_count(len(runs), "run")
+        reason = f"{subject} never reached {', '.join(wanted[name] for name in never)}"
+        yield Objection("unreached", Verdict.UNKNOWN, reason)
 
 
 def _describe_pass(runs: Sequence[RunLine], expected: Expectation, scope: str) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from ..anomalies import Severity, get_anomaly_definition
-from ..results import Anomaly, Result, Verdict, restore_doubt
+from ..results import Anomaly, Result, Verdict, restore_verdict
 
 SECONDARY = "secondary"
 """Key in `Anomaly.data` that is true for a secondary anomaly."""
@@ -55,7 +55,7 @@ def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
         if result.verdict is not Verdict.INVALID or not all(anomaly.allowed for anomaly in anomalies):
             return result
         # All violations of this checker were symptoms, so it no longer has grounds for `invalid`.
-        return msgspec.structs.replace(result, verdict=Verdict.VALID) if is_stuck else restore_doubt(result)
+        return msgspec.structs.replace(result, verdict=Verdict.VALID) if is_stuck else restore_verdict(result)
 
     return [trim(result) for result in results]
 

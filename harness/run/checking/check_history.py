@@ -86,7 +86,6 @@ def check_history(
     options to choose from if another plausible reading has the opposite verdict. If a large file cannot be
     read quickly, `notify` receives the reason before the slow reading begins.
     """
-
     request = _Request(checkers, context, ignore, strict)
     if isinstance(given, History):
         if mapping != HistoryMapping():
@@ -94,6 +93,7 @@ def check_history(
                 "a field mapping applies only to a file or a list of events, not to a History object"
             )
         return request.check_whole(Reading(given, MappingReport()))
+
     if not isinstance(given, Path):
         source = HistorySource.from_events(given, mapping)
     elif (checked := _check_with_fast_loader(given, mapping, request, notify)) is not None:
@@ -106,10 +106,13 @@ def check_history(
         has_initial_value=is_initial_value_configured(context),
         has_read_arguments=any(checker.takes_read_arguments(context) for checker in request.load_checkers()),
     )
+
     first = read(mapping)
     if not first.alternatives and not first.tie_breaks:
         del source, read  # frees the records
         return request.check_whole(first, name)
+
+    # The records can be read in several ways, which must not disagree about the verdict.
     checked = _check_alternatives(read, mapping, first, request.check, name)
 
     def check_again(other: _Request) -> CheckedHistory:
@@ -137,19 +140,13 @@ class _Request:
         return self.account_for_fields(one, self.check(one), lambda other: other.check(one), name)
 
     def check(self, one: Reading) -> CheckedHistory:
+        """Run the checkers on one reading of the history."""
         history = drop_ignored_operations(one.history, self.ignore)
         context = add_field_checks(self.context, one, self.load_checkers(), self.guesses)
-        notes = []
-        for name in self.checkers if one.report.applied.order == "process" else ():
-            adapted = registry.load("checkers", name).drop_real_time(context)
-            if adapted is None:
-                raise UserError(
-                    "this check needs the start and end time of each operation, but the history records "
-                    "only the order within each process: pass --field start=FIELD --field end=FIELD, "
-                    f"or --order file if the lines are in the order of completion (checker {name})"
-                )
-            context, note = adapted
-            notes += [note] if note else []
+        notes: list[str] = []
+        if one.report.applied.order == "process":
+            context, notes = self._drop_real_time(context)
+
         fired = sum(1 for op in history.injected_faults if op.type == "invoke" and op.f in fault_kinds())
         with writing_dates_like(one.report.date_example or ""):
             result = compute_verdict(
@@ -158,6 +155,24 @@ class _Request:
         result = msgspec.structs.replace(result, sim_seconds=round(history.end_ns / 1e9, 3))
         report = msgspec.structs.replace(one.report, assumptions=(*one.report.assumptions, *notes))
         return CheckedHistory(history, result, report)
+
+    def _drop_real_time(self, context: CheckContext) -> tuple[CheckContext, list[str]]:
+        """Return the context for a history that orders only the operations of each process, and notes on what
+        is then not checked. Raise `UserError` if a checker needs real time.
+        """
+        notes = []
+        for name in self.checkers:
+            adapted = registry.load("checkers", name).drop_real_time(context)
+            if adapted is None:
+                raise UserError(
+                    "this check needs the start and end time of each operation, but the history records "
+                    "only the order within each process: pass --field start=FIELD --field end=FIELD, "
+                    f"or --order file if the lines are in the order of completion (checker {name})"
+                )
+            context, note = adapted
+            if note:
+                notes.append(note)
+        return context, notes
 
     def list_unchecked(self, one: Reading, checked: CheckedHistory) -> list[Unchecked]:
         if not self.context.foreign or checked.result.verdict is not Verdict.VALID:
@@ -201,34 +216,46 @@ def _check_with_fast_loader(
     one = loader.load(is_run=(path / store.SPEC).exists())
     if one is None:
         return None
-    # The general reader cannot give a second opinion on a file that is too large for it.
-    is_copy = one.is_translated and loader.fits_in_memory
+
     try:
         checked = request.check(one)
     except UserError:
         # The message would name the temporary copy, or a skipped field may resolve it.
-        if not (is_copy or one.is_provisional):
+        if not (_is_rereadable_copy(one, loader) or one.is_provisional):
             raise
         loader.report_slow("the checker rejected an operation, whose record must be examined")
         return None
-    result = checked.result
-    unused = ", ".join(one.report.unused_fields)
-    fields = request.list_unchecked(one, checked)
-    # A sample can name a field that the whole file clears, which would change a strict verdict.
-    is_decisive = request.strict and fields and loader.fits_in_memory and isinstance(one.history, FileHistory)
-    reason = None
-    if is_copy and any(each.measures.get(LEFT_OUT) for each in result.results):
-        reason = "the checker left out some operations, whose records must be examined"
-    elif one.is_provisional and result.verdict is Verdict.INVALID:
-        reason = f"an unused field may explain an anomaly; if not, pass --ignore-field for {unused:.200}"
-    elif NO_VALUES in result.reason_codes and loader.fits_in_memory:
-        reason = "no event has a 'value', so the other fields must be examined"
-    elif is_decisive or needs_all_records(fields, checked.history):
-        reason = f"every value of these fields must be examined: {describe_fields(fields)}"
-    if reason is not None:
+
+    if reason := _find_reason_to_reread(one, checked, request, loader):
         loader.report_slow(reason)
         return None
     return request.account_for_fields(one, checked, lambda other: other.check(one), f"{_find_file(path)}: ")
+
+
+def _is_rereadable_copy(one: Reading, loader: FastLoader) -> bool:
+    # The general reader cannot give a second opinion on a file that is too large for it.
+    return one.is_translated and loader.fits_in_memory
+
+
+def _find_reason_to_reread(
+    one: Reading, checked: CheckedHistory, request: _Request, loader: FastLoader
+) -> str | None:
+    """Return why the result may depend on something that the fast loader skipped, or None if it stands."""
+    result = checked.result
+    if _is_rereadable_copy(one, loader) and any(check.measures.get(LEFT_OUT) for check in result.results):
+        return "the checker left out some operations, whose records must be examined"
+    if one.is_provisional and result.verdict is Verdict.INVALID:
+        unused = ", ".join(one.report.unused_fields)
+        return f"an unused field may explain an anomaly; if not, pass --ignore-field for {unused:.200}"
+    if NO_VALUES in result.reason_codes and loader.fits_in_memory:
+        return "no event has a 'value', so the other fields must be examined"
+
+    fields = request.list_unchecked(one, checked)
+    # A sample can name a field that the whole file clears, which would change a strict verdict.
+    is_decisive = request.strict and fields and loader.fits_in_memory and isinstance(one.history, FileHistory)
+    if is_decisive or needs_all_records(fields, checked.history):
+        return f"every value of these fields must be examined: {describe_fields(fields)}"
+    return None
 
 
 def _check_alternatives(
@@ -247,6 +274,7 @@ def _check_alternatives(
     try:
         checked = _check_tie_orders(read, mapping, first, check)
     except UserError as error:
+        # The proposed reading is impossible, so suggest those that are not.
         ways = [
             f"{one.question}: if so, pass {one.other.format_as_command_line()}"
             for one in first.alternatives
@@ -255,8 +283,9 @@ def _check_alternatives(
         if not ways:
             raise
         raise UserError("; ".join([str(error), *ways])) from None
+
     verdict = checked.result.verdict
-    pending = list(first.alternatives)
+    pending = list(first.alternatives)  # It grows in the loop.
     for alternative in pending:
         if alternative.only_excuses and verdict is not Verdict.INVALID:
             continue
@@ -264,32 +293,24 @@ def _check_alternatives(
         other = result.verdict if result else None
         if alternative.is_implausible and verdict is Verdict.INVALID:
             raise _ambiguity_error(name, alternative, verdict, other)
-        if (
-            result
-            and alternative.is_likelier
-            and alternative in first.alternatives
-            and _has_other_anomalies(checked.result, result)
-        ):
-            # A second wrong guess may cause the remaining anomalies.
-            pending += [
-                alternative.combine(one)
-                for one in first.alternatives
-                if one is not alternative and not one.is_remark
-            ]
-            option = alternative.other.format_as_command_line()
-            checked = _add_assumption(
-                checked, f"{alternative.question}: with {option}, the history is invalid for another reason"
-            )
-        if {other, verdict} != {Verdict.VALID, Verdict.INVALID}:
-            continue
-        if not alternative.is_remark:
-            raise _ambiguity_error(name, alternative, verdict, other)
-        note = (
-            f"{alternative.question}: with {alternative.other.format_as_command_line()}, "
-            f"the history is {other}"
-        )
-        checked = _add_assumption(checked, note)
+
+        # If a likelier reading has other anomalies, a second wrong guess may cause them, so try each pair.
+        is_likelier_guess = alternative.is_likelier and alternative in first.alternatives
+        if is_likelier_guess and result and _has_other_anomalies(checked.result, result):
+            others = (one for one in first.alternatives if one is not alternative and not one.is_remark)
+            pending += map(alternative.combine, others)
+            checked = _note_alternative(checked, alternative, "invalid for another reason")
+
+        if {other, verdict} == {Verdict.VALID, Verdict.INVALID}:
+            if not alternative.is_remark:
+                raise _ambiguity_error(name, alternative, verdict, other)
+            checked = _note_alternative(checked, alternative, f"{other}")
     return checked
+
+
+def _note_alternative(checked: CheckedHistory, alternative: Alternative, outcome: str) -> CheckedHistory:
+    option = alternative.other.format_as_command_line()
+    return _add_assumption(checked, f"{alternative.question}: with {option}, the history is {outcome}")
 
 
 def draft_mapping(path: Path, checkers: Sequence[str], context: CheckContext, mapping: HistoryMapping) -> str:
@@ -326,9 +347,13 @@ def _check_tie_orders(read: _Read, mapping: HistoryMapping, first: Reading, chec
     checked = check(first)
     if checked.result.verdict is not Verdict.INVALID or not first.tie_breaks:
         return checked
+
+    # One order that keeps the order of every client, and has no violation, clears the history.
     if not first.tie_breaks[0].relaxed:
         others = map(check_with_tie_break, first.tie_breaks)
         return next((other for other in others if other.result.verdict is not Verdict.INVALID), checked)
+
+    # A relaxed order demands less than the true one, so any violation in it is proven.
     for tie_break in first.tie_breaks:
         checked = check_with_tie_break(tie_break)
         if checked.result.verdict is Verdict.INVALID:
@@ -344,11 +369,13 @@ def _check_tie_orders(read: _Read, mapping: HistoryMapping, first: Reading, chec
 def _ambiguity_error(
     name: str, alternative: Alternative, proposed: Verdict, other: Verdict | None
 ) -> UserError:
+    """Return the error that asks the user to choose a reading, with the likelier one first."""
     if alternative.unanswered:
         options = [alternative.other.format_as_command_line(), *alternative.unanswered]
         return UserError(
             f"{name}{alternative.question}: pass {' '.join(options)}, where MEANING is ok, fail, info or skip"
         )
+
     choices = [(alternative.proposed, proposed), (alternative.other, other)]
     options = [
         mapping.format_as_command_line() + (f" ({verdict})" if verdict else "")
@@ -363,14 +390,13 @@ def find_checkers_for_model(model: str) -> tuple[str, ...]:
     """Return the names of the checkers that support `model`. Each checks a different property of it."""
     # Importing every checker would take longer than checking a small history.
     bundled = _CHECKERS_BY_MODEL.get(model, ("linearizable",))
-    unrelated = {
-        name for name in registry.list_names("checkers") if registry.is_bundled("checkers", name)
-    } - {*bundled}
-    if names := tuple(
-        name for name, made in registry.load_available("checkers", unrelated) if model in made.models
-    ):
+    all_bundled = {name for name in registry.list_names("checkers") if registry.is_bundled("checkers", name)}
+    candidates = registry.load_available("checkers", all_bundled - {*bundled})
+    if names := tuple(name for name, checker in candidates if model in checker.models):
         return names
-    known = {name: () for _, made in registry.load_available("checkers") for name in made.models}
+
+    # Only all checkers together show whether this is a model file, another model or a wrong name.
+    known = {name: () for _, checker in registry.load_available("checkers") for name in checker.models}
     if registry.is_adapter_file_path(model) and CUSTOM_MODEL in known:
         model = CUSTOM_MODEL
     if model not in known:
@@ -378,7 +404,7 @@ def find_checkers_for_model(model: str) -> tuple[str, ...]:
         if bare in registry.list_names("checkers"):
             raise UserError(f"unknown model '{model}': that is the name of a checker: use --checker {bare}")
         raise make_unknown_name_error("model", model, known)
-    return tuple(checker for checker, made in registry.load_available("checkers") if model in made.models)
+    return tuple(name for name, checker in registry.load_available("checkers") if model in checker.models)
 
 
 def load_history(

@@ -5,7 +5,7 @@ Otherwise a user could mistake a `valid` verdict for confirmation of a property 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 
 from ...api import registry
@@ -24,39 +24,49 @@ def reject_unused_options(context: CheckContext, judges: Mapping[str, Checker]) 
 
     Nothing is rejected if a third-party checker is selected, because it may read anything.
     """
-    if not all(type(judge).__module__.startswith("chaos_harness.") for judge in judges.values()):
+    if not all(type(checker).__module__.startswith("chaos_harness.") for checker in judges.values()):
         return
     model = context.options.get("model")
-    who = f"--checker {', '.join(judges)}" if model is None else f"--model {model}"
-    for option in (name for name, value in context.options.items() if value is not False):
-        if not any(option in judge.options for judge in judges.values()) and option != "initial":
-            if option == "model":
-                raise UserError(
-                    f"--checker {', '.join(judges)} does not support choosing a data model: "
-                    "remove either --checker or --model"
-                )
-            models = _list_models_using_option(option)
-            raise UserError(f"--{option} has no effect with {who}: it applies to --model {', '.join(models)}")
-        hearing = [judge for judge in judges.values() if option in judge.options]
-        _reject_inapplicable_option(f"--{option}", who, context, hearing)
+    selection = f"--checker {', '.join(judges)}" if model is None else f"--model {model}"
+
+    for option, value in context.options.items():
+        if value is False:
+            continue
+        readers = [checker for checker in judges.values() if option in checker.options]
+        # `validate_check_options` decides on `--initial`.
+        if not readers and option != "initial":
+            raise _make_unread_option_error(option, selection, judges)
+        _reject_inapplicable_option(f"--{option}", selection, context, readers)
+
     for key in context.config:
-        if not _find_checkers_using_setting(key).intersection(judges):
-            raise UserError(f"--set {key} has no effect with {who}: {_suggest_alternative(key, judges)}")
-        _reject_inapplicable_option(
-            key, who, context, [judges[name] for name in judges if name in _find_checkers_using_setting(key)]
+        readers = [checker for name, checker in judges.items() if name in _find_checkers_using_setting(key)]
+        if not readers:
+            raise UserError(
+                f"--set {key} has no effect with {selection}: {_suggest_alternative(key, judges)}"
+            )
+        _reject_inapplicable_option(key, selection, context, readers)
+
+
+def _make_unread_option_error(option: str, selection: str, checkers: Iterable[str]) -> UserError:
+    if option == "model":
+        return UserError(
+            f"--checker {', '.join(checkers)} does not support choosing a data model: "
+            "remove either --checker or --model"
         )
+    models = ", ".join(_list_models_using_option(option))
+    return UserError(f"--{option} has no effect with {selection}: it applies to --model {models}")
 
 
 def _reject_inapplicable_option(
-    name: str, who: str, context: CheckContext, judges: Sequence[Checker]
+    name: str, selection: str, context: CheckContext, readers: Sequence[Checker]
 ) -> None:
     """Raise `UserError` if every checker that accepts the option `name` reports that it does not apply in
     this context.
     """
-    instead = [judge.suggest_alternative(name, context) for judge in judges]
+    instead = [checker.suggest_alternative(name, context) for checker in readers]
     if instead and all(instead):
         option = name if name.startswith("--") else f"--set {name}"
-        raise UserError(f"{option} has no effect with {who}: {instead[0]}")
+        raise UserError(f"{option} has no effect with {selection}: {instead[0]}")
 
 
 def _list_models_using_option(option: str) -> list[str]:
@@ -78,46 +88,39 @@ def _find_checkers_using_setting(key: str) -> frozenset[str]:
     explain anomalies.
     """
 
-    def includes_wanted_setting(settings: tuple[Setting, ...]) -> bool:
+    def has_key(settings: Iterable[Setting]) -> bool:
         return any(setting.name == key for setting in settings)
 
-    workloads = [workload for _, workload in registry.load_available("workloads")]
-    readers = {
-        name
-        for name, checker in registry.load_available("checkers")
-        if includes_wanted_setting(checker.settings) or (key == STRICT_TYPES.name and checker.operations)
-    }
-    readers.update(
-        name
-        for workload in workloads
-        if includes_wanted_setting(workload.settings)
-        for name in workload.checkers
-    )
-    for _, system in registry.load_available("systems"):
-        if includes_wanted_setting(system.settings):
-            offered = system.offers({setting.name: setting.default for setting in system.settings})
-            readers.update(
-                n for workload in workloads if workload.requires <= offered for n in workload.checkers
-            )
+    readers = set()
+    for name, checker in registry.load_available("checkers"):
+        if has_key(checker.settings) or (key == STRICT_TYPES.name and checker.operations):
+            readers.add(name)
+
+    capabilities = [
+        system.offers({setting.name: setting.default for setting in system.settings})
+        for _, system in registry.load_available("systems")
+        if has_key(system.settings)
+    ]
+    for _, workload in registry.load_available("workloads"):
+        if has_key(workload.settings) or any(workload.requires <= offered for offered in capabilities):
+            readers.update(workload.checkers)
     return frozenset(readers)
 
 
-def _suggest_alternative(key: str, judges: Mapping[str, Checker]) -> str:
+def _suggest_alternative(key: str, checkers: Mapping[str, Checker]) -> str:
     """Return advice for an unused setting: the equivalent option, or the checkers that read the setting."""
     option = key.rpartition(".")[2]
-    if any(
-        option in judge.options or (option == "initial" and judge.has_beginning) for judge in judges.values()
-    ):
-        return f"use --{option} instead"
-    own = [
+    for checker in checkers.values():
+        if option in checker.options or (option == "initial" and checker.has_beginning):
+            return f"use --{option} instead"
+
+    declaring = [
         name
         for name, checker in registry.load_available("checkers")
-        if any(s.name == key for s in checker.settings)
+        if any(setting.name == key for setting in checker.settings)
     ]
-    readers = own or sorted(_find_checkers_using_setting(key) - GENERIC_CHECKERS)
+    readers = declaring or sorted(_find_checkers_using_setting(key) - GENERIC_CHECKERS)
     if not readers:
         return "it applies to runs, not to history files"
-    named = ", ".join(readers[:MAX_SUGGESTED_CHECKERS]) + (
-        ", …" if len(readers) > MAX_SUGGESTED_CHECKERS else ""
-    )
-    return f"it applies to --checker {named}"
+    more = ", …" if len(readers) > MAX_SUGGESTED_CHECKERS else ""
+    return f"it applies to --checker {', '.join(readers[:MAX_SUGGESTED_CHECKERS])}{more}"

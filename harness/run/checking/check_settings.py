@@ -36,11 +36,9 @@ def stored_checker_settings(
     """
     typed = parse_settings_for_history_file(given, checkers)
     own = {setting.name for checker in checkers for setting in checker.settings}
-    return {key: value for key, value in typed.items() if key in own}, tuple(
-        f"--set {key} is ignored: a stored run records its own configuration"
-        for key in typed
-        if key not in own
-    )
+    ignored = [key for key in typed if key not in own]
+    warnings = tuple(f"--set {key} is ignored: a stored run records its own configuration" for key in ignored)
+    return {key: value for key, value in typed.items() if key in own}, warnings
 
 
 def find_setting_declarations(keys: Iterable[str], checkers: Sequence[Checker]) -> dict[str, list[Setting]]:
@@ -71,14 +69,13 @@ def validate_check_options(given: Iterable[str], checkers: Sequence[Checker]) ->
     for name in given:
         if name not in OPTIONS:
             raise make_unknown_name_error("option", name, OPTIONS)
+
     if "initial" in given and not any(checker.has_beginning for checker in checkers):
         having = [name for name, checker in registry.load_available("checkers") if checker.has_beginning]
-        advice = next(
-            filter(None, (one.suggest_alternative("--initial", CheckContext()) for one in checkers)), ""
-        )
-        raise UserError(
-            f"--initial applies only to these checkers: {', '.join(having)}{advice and f': {advice}'}"
-        )
+        message = f"--initial applies only to these checkers: {', '.join(having)}"
+        suggestions = (checker.suggest_alternative("--initial", CheckContext()) for checker in checkers)
+        advice = next(filter(None, suggestions), None)
+        raise UserError(f"{message}: {advice}" if advice else message)
 
 
 def parse_json_or_text(text: str) -> Any:

@@ -46,17 +46,20 @@ class EventPairFinder:
         self._about: dict[str, dict[str, NodeEvent]] = {}
 
     def find_pairs_ending_with(self, event: NodeEvent) -> list[str]:
+        """Return the pairs that this event completes, and remember it as the latest of its name."""
         declared = self._kinds.get(event.kind)
         if declared is not None and declared.minor:
             return []
         variant = next((f":{value}" for field in VARIANT_FIELDS if (value := event.fields.get(field))), "")
         name = f"{event.kind}{variant}"
-        subject = event.fields.get((declared or Event).about)
+
         pairs: list[str] = []
         here = self._at_node.setdefault(event.node, {})
         for earlier, then in here.items():
             pairs += _name_pair_if_close(f"{earlier} > {name}", then, event)
         here[name] = event
+
+        subject = event.fields.get((declared or Event).about)
         if subject and isinstance(subject, str):
             there = self._about.setdefault(subject, {})
             for earlier, then in there.items():
@@ -68,4 +71,6 @@ class EventPairFinder:
 
 def _name_pair_if_close(pair: str, first: NodeEvent, second: NodeEvent) -> tuple[str, ...]:
     apart_ns = second.time - first.time
-    return (pair, f"{pair}!") if apart_ns <= AT_ONCE_NS else (pair,) if apart_ns <= SOON_NS else ()
+    if apart_ns <= AT_ONCE_NS:
+        return pair, f"{pair}!"
+    return (pair,) if apart_ns <= SOON_NS else ()

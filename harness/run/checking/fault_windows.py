@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from typing import Any
 
@@ -31,6 +31,7 @@ class _Begun(msgspec.Struct):
     position: int
     targets: tuple[str, ...]
     holds: frozenset[Any]
+    """The states that it imposes: see `_fault_states`."""
     verified: bool | None
     since_ns: int
     effective: bool = False
@@ -45,42 +46,48 @@ def effective_spans(history: History) -> list[FaultWindow]:
     """
     windows: list[FaultWindow] = []
     active: dict[tuple[int, str], _Begun] = {}
-    unproven: dict[int, FaultWindow] = {}
+    unverified: dict[int, FaultWindow] = {}
     for op in history.injected_faults:
         if get_fault_kind(op.f).only_arms:
             continue
         position = get_fault_index_in_schedule(op.value)
         if op.f in fault_kinds():
-            if op.type == "ok" and op.value.get("targets"):
-                params = op.value.get("params")
-                if isinstance(params, dict) and get_fault_kind(op.f).changes_nothing(params):
-                    continue
-                targets = tuple(map(str, op.value["targets"]))
-                begun = _Begun(
-                    position,
-                    targets,
-                    _fault_states(op),
-                    op.value.get("verified"),
-                    op.time,
-                )
-                held = frozenset().union(*(other.holds for other in active.values()))
-                begun.effective = begun.verified is True and not (begun.holds and begun.holds <= held)
-                active[position, op.f] = begun
+            if _changes_targets(op):
+                active[position, op.f] = _begin(op, position, active.values())
         elif op.type == "invoke":
+            # Every other action heals a fault, whose window ends as that begins.
             for ended in [active.pop(key) for key in list(active) if key[0] == position]:
                 window = FaultWindow(position, ended.since_ns, op.time, ended.targets)
                 if ended.effective:
                     windows.append(window)
                     _mark_overlapping(ended, list(active.values()), op.time)
                 elif ended.verified is not False:
-                    unproven[position] = window
-        elif op.type == "ok" and op.value.get("felt") is True and position in unproven:
-            windows.append(unproven.pop(position))
+                    unverified[position] = window
+        elif op.type == "ok" and op.value.get("felt") is True and position in unverified:
+            windows.append(unverified.pop(position))
+
+    # A fault that was never healed lasts until the end of the history.
     return windows + [
         FaultWindow(begun.position, begun.since_ns, history.end_ns, begun.targets)
         for begun in active.values()
         if begun.effective
     ]
+
+
+def _changes_targets(op: Op) -> bool:
+    """Return True if the event completes the start of a fault that can change its targets."""
+    if op.type != "ok" or not op.value.get("targets"):
+        return False
+    params = op.value.get("params")
+    return not (isinstance(params, dict) and get_fault_kind(op.f).changes_nothing(params))
+
+
+def _begin(op: Op, position: int, active: Iterable[_Begun]) -> _Begun:
+    holds, verified = _fault_states(op), op.value.get("verified")
+    already_held = frozenset().union(*(other.holds for other in active))
+    is_redundant = bool(holds) and holds <= already_held
+    targets = tuple(map(str, op.value["targets"]))
+    return _Begun(position, targets, holds, verified, op.time, verified is True and not is_redundant)
 
 
 def count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -> int:
@@ -92,25 +99,39 @@ def count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -
     """
     if not windows:
         return 0
-    starts = [op.start for op in history.operations]
-    ends = [op.completion.time if op.completion else history.end_ns for op in history.operations]
-    latest_ends = list(accumulate(ends, max))
-    failures = sorted(end for op, end in zip(history.operations, ends, strict=True) if op.outcome != "ok")
-
-    def overlaps(start_ns: int, end_ns: int | None) -> bool:
-        before = len(starts) if end_ns is None else bisect_left(starts, end_ns)
-        return before > 0 and latest_ends[before - 1] >= start_ns
-
+    operations = _OperationTimes(history)
     away = {get_fault_index_in_schedule(op.value) for op in history.injected_faults if op.f == AWAY}
-    felt = {w.fault for w in windows if overlaps(w.start_ns, None if w.fault in away else w.end_ns)}
-    for action in _list_actions(history, "restart", "stop"):
-        if overlaps(action.start_ns, action.end_ns):
-            felt.add(action.fault)
     kills = (name for name, kind in fault_kinds().items() if kind.leaves == "stopped")
+
+    felt = set()
+    for window in windows:
+        if operations.overlap(window.start_ns, None if window.fault in away else window.end_ns):
+            felt.add(window.fault)
+    for action in _list_actions(history, "restart", "stop"):
+        if operations.overlap(action.start_ns, action.end_ns):
+            felt.add(action.fault)
     for action in _list_actions(history, *kills):
-        if bisect_left(failures, action.start_ns) < bisect_right(failures, action.end_ns):
+        if operations.fail_between(action.start_ns, action.end_ns):
             felt.add(action.fault)
     return len(felt & {window.fault for window in windows})
+
+
+class _OperationTimes:
+    """The times of a history's client operations, for binary searches."""
+
+    def __init__(self, history: History) -> None:
+        operations = history.operations
+        ends = [op.completion.time if op.completion else history.end_ns for op in operations]
+        self._starts = [op.start for op in operations]
+        self._latest_ends = list(accumulate(ends, max))
+        self._failures = sorted(end for op, end in zip(operations, ends, strict=True) if op.outcome != "ok")
+
+    def overlap(self, start_ns: int, end_ns: int | None) -> bool:
+        begun = len(self._starts) if end_ns is None else bisect_left(self._starts, end_ns)
+        return begun > 0 and self._latest_ends[begun - 1] >= start_ns
+
+    def fail_between(self, start_ns: int, end_ns: int) -> bool:
+        return bisect_left(self._failures, start_ns) < bisect_right(self._failures, end_ns)
 
 
 def _list_actions(history: History, *names: str) -> Iterator[FaultWindow]:

@@ -28,6 +28,33 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
     if spec.workload not in {*registry.list_names("workloads")} - {*registry.list_names("front_ends")}:
         return []
     workload: Workload = registry.load("workloads", spec.workload)
+    config, changed = _resolve_settings(spec, system, workload)
+    if not changed:
+        return []
+
+    known = {name for checker in checkers for name in registry.load("checkers", checker).anomalies}
+    used = workload.get_required_capabilities(config)
+    hazards: dict[object, UnshownHazard] = {}
+    for cost in list_costs(system, workload, config, spec.nodes):
+        table = find_table(cost.setting, system, workload) if cost.setting in changed else system.hazards
+        rows = [row for row in table.rows if row.setting == cost.setting]
+
+        # A setting without a row is still named, but has no effect in words and no command.
+        if not rows and cost.setting in changed and (names := _list_permitted_names(cost, known)):
+            unlisted = UnshownHazard(settings=_format_settings([cost.setting], config), anomalies=names)
+            hazards.setdefault(cost.setting, unlisted)
+
+        # Of several rows for one hazard, the one whose test is most like this run is kept.
+        for row in sorted(rows, key=lambda row: _measure_distance(row, spec.workload, config)):
+            if not _applies(row, cost, spec.workload, config) or _is_bypassed(row, used, config):
+                continue
+            if hazard := _describe_row(row, table, config, changed, known):
+                hazards.setdefault((row.setting, row.permits, hazard.anomalies[0]), hazard)
+    return sorted(hazards.values(), key=lambda hazard: severity_sort_key(hazard.anomalies[0]))
+
+
+def _resolve_settings(spec: Spec, system: System, workload: Workload) -> tuple[dict[str, Any], set[str]]:
+    """Return the value of every setting, and the names of those that were changed in a way that may harm."""
     defaults = fill_default_settings(system, fill_default_settings(workload, {}))
     config = defaults | spec.config
     given = {*spec.settings, *system.profiles.get(spec.profile, ()), *workload.profiles.get(spec.profile, ())}
@@ -37,7 +64,9 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
         given |= {name for name, value in usual.items() if defaults.get(name, value) != value}
         defaults |= usual
         config = usual | config
+
     changed = {name for name in given & defaults.keys() if config[name] != defaults[name]}
+    # The server does not support the safe value of these, so the user had no choice.
     changed -= {*read_names(config, FORCED)}
     # A time limit above its default is safer than the default.
     changed -= {
@@ -45,31 +74,24 @@ def list_hazards(spec: Spec, system: System, checkers: Iterable[str]) -> list[Un
         for expiry in system.list_expiries(config)
         if expiry.setting in changed and _is_raised(config[expiry.setting], defaults[expiry.setting])
     }
-    if not changed:
-        return []
-    known = {name for checker in checkers for name in registry.load("checkers", checker).anomalies}
-    used = workload.get_required_capabilities(config)
-    hazards: dict[object, UnshownHazard] = {}
-    for cost in list_costs(system, workload, config, spec.nodes):
-        table = find_table(cost.setting, system, workload) if cost.setting in changed else system.hazards
-        rows = [row for row in table.rows if row.setting == cost.setting]
-        if not rows and cost.setting in changed and (names := _list_permitted_names(cost, known)):
-            unlisted = UnshownHazard(settings=_format_settings([cost.setting], config), anomalies=names)
-            hazards.setdefault(cost.setting, unlisted)
-        for row in sorted(rows, key=lambda row: _measure_distance(row, spec.workload, config)):
-            chosen = [name for name in (row.setting, *row.unless) if name in changed]
-            names = tuple(name for name in row.expect if name in known)
-            is_bypassed = any(row.bypassed[name].items() <= config.items() for name in used & {*row.bypassed})
-            if chosen and names and not is_bypassed and _applies(row, cost, spec.workload, config):
-                hazard = UnshownHazard(
-                    settings=_format_settings([row.setting, *chosen], config),
-                    anomalies=names,
-                    effect=row.effect,
-                    command=row.format_command(table.system),
-                    shown_as=row.expect[0] if row.nemesis else "",
-                )
-                hazards.setdefault((row.setting, row.permits, names[0]), hazard)
-    return sorted(hazards.values(), key=lambda each: severity_sort_key(each.anomalies[0]))
+    return config, changed
+
+
+def _describe_row(
+    row: Hazard, table: HazardTable, config: Mapping[str, Any], changed: set[str], known: Collection[str]
+) -> UnshownHazard | None:
+    """Return a row's hazard, or None if none of its settings was `changed` or no checker knows it."""
+    chosen = [name for name in (row.setting, *row.unless) if name in changed]
+    names = tuple(name for name in row.expect if name in known)
+    if not (chosen and names):
+        return None
+    return UnshownHazard(
+        settings=_format_settings([row.setting, *chosen], config),
+        anomalies=names,
+        effect=row.effect,
+        command=row.format_command(table.system),
+        shown_as=row.expect[0] if row.nemesis else "",
+    )
 
 
 def list_costs(system: System, workload: Workload, config: Mapping[str, Any], nodes: int) -> Iterator[Cost]:
@@ -99,16 +121,18 @@ def find_table(setting: str, system: System, workload: Workload) -> HazardTable:
     """Return the system's table, or else that of another system which has a row for the very same setting:
     one of the workload, or of a client that both systems use.
     """
-    if not system.hazards.rows:
-        declared = [each.doc for each in (*workload.settings, *system.settings) if each.name == setting]
-        for _, other in registry.load_available("systems"):
-            table: HazardTable = other.hazards
-            is_shared = any(
-                each.name == setting and each.doc in declared
-                for each in (*workload.settings, *other.settings)
-            )
-            if is_shared and any(row.setting == setting for row in table.rows):
-                return table
+    if system.hazards.rows:
+        return system.hazards
+
+    def list_docs(owner: System) -> set[str]:
+        settings = (*workload.settings, *owner.settings)
+        return {declared.doc for declared in settings if declared.name == setting}
+
+    # Unrelated settings can have one name, so their descriptions must be equal too.
+    for _, other in registry.load_available("systems"):
+        table: HazardTable = other.hazards
+        if any(row.setting == setting for row in table.rows) and list_docs(system) & list_docs(other):
+            return table
     return system.hazards
 
 
@@ -116,6 +140,11 @@ def _applies(row: Hazard, cost: Cost, workload: str, config: Mapping[str, Any]) 
     is_ruled_out = any(config.get(name, value) == value for name, value in row.unless.items())
     can_show = workload in (row.workloads or (workload,)) and workload not in row.immune
     return row.permits in cost.permits and can_show and not is_ruled_out
+
+
+def _is_bypassed(row: Hazard, used: Collection[str], config: Mapping[str, Any]) -> bool:
+    """Return True if, with these settings, a capability that is `used` ignores the row's setting."""
+    return any(values.items() <= config.items() for name, values in row.bypassed.items() if name in used)
 
 
 def _measure_distance(row: Hazard, workload: str, config: Mapping[str, Any]) -> tuple[int, bool, int]:

@@ -16,7 +16,7 @@ def describe_limits(plan: Plan, absences: Sequence[Absence], anomalies: Sequence
     blamed = {anomaly.permitted_by.setting for anomaly in anomalies if anomaly.permitted_by}
     follows_limits = plan.spec.schedule is None and not plan.spec.config[LENGTH.name]
     for expiry in plan.topology.expiries:
-        longest_ms = max((each.ms for each in absences if each.party == expiry.party), default=0)
+        longest_ms = max((absence.ms for absence in absences if absence.party == expiry.party), default=0)
         if not expiry.consequence or expiry.after_ms is None or longest_ms <= expiry.after_ms:
             continue
         if not anomalies:

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ...api.results import Result, Verdict
+from ...api.results import Result, Verdict, list_violations
 
 OVERLOADED = "overloaded"
 TIMED_ANOMALIES = frozenset({"producer-stuck", "consumer-stuck", "rebalance-stuck", "lso-stuck"})
@@ -14,8 +14,7 @@ TIMED_ANOMALIES = frozenset({"producer-stuck", "consumer-stuck", "rebalance-stuc
 
 def list_timed_anomalies(results: Iterable[Result]) -> tuple[str, ...]:
     """Return the names of the violations that `withdraw_timed_anomalies` removes."""
-    names = {each.name for result in results for each in result.anomalies if not each.allowed}
-    return tuple(sorted(names & TIMED_ANOMALIES))
+    return tuple(sorted({anomaly.name for anomaly in list_violations(results)} & TIMED_ANOMALIES))
 
 
 def describe_unproven(names: Iterable[str]) -> str:
@@ -24,12 +23,13 @@ def describe_unproven(names: Iterable[str]) -> str:
 
 def withdraw_timed_anomalies(result: Result) -> Result:
     """Remove the timed anomalies from a result, which becomes `unknown` unless another violation remains."""
-    timed = [each for each in result.anomalies if each.name in TIMED_ANOMALIES and not each.allowed]
+    timed = [anomaly for anomaly in list_violations([result]) if anomaly.name in TIMED_ANOMALIES]
     if not timed:
         return result
-    others = tuple(each for each in result.anomalies if each not in timed)
-    if not all(each.allowed for each in others):
+    others = tuple(anomaly for anomaly in result.anomalies if anomaly not in timed)
+    if not all(anomaly.allowed for anomaly in others):
         return msgspec.structs.replace(result, anomalies=others)
+
     reason = (
         f"{timed[0].name} is not proven, because a node or the clients waited for a CPU or a disk for most "
         f"of the final phase: {timed[0].summary}"

@@ -31,7 +31,7 @@ from ...api.failures import (
 from ...api.fault_kind import fault_kinds
 from ...api.history.history import History
 from ...api.history.ops import Op
-from ...api.results import Anomaly, Result, Verdict, restore_doubt
+from ...api.results import Anomaly, Result, Verdict, restore_verdict
 from ...api.schedule import BEFORE_CRASH
 from ...api.spec import Spec
 from ...faults.implied_kinds import includes_kinds
@@ -83,16 +83,20 @@ def covers(pattern: str, signature: str) -> bool:
     (wanted, needed), (found, faults) = _parse(pattern), _parse(signature)
     damage = select_disk_damage(faults)
     if pattern.startswith(f"{WRONG_DATA}:"):
-        return all(any(fnmatchcase(each, name) for each in damage) for name in needed)
+        return all(any(fnmatchcase(kind, name) for kind in damage) for name in needed)
+
+    # Remove the placeholders that the run's faults satisfy, so that only kinds of fault remain.
     needed.discard(ANY_FAULT if faults - {NO_FAULT} else NO_FAULT)
-    if sum(each != TORN_WRITE and not _only_arms(each) for each in faults) > 1:
+    if sum(kind != TORN_WRITE and not _only_arms(kind) for kind in faults) > 1:
         needed.discard(SEVERAL)
+
+    # The general form of a stale read or a lost write also covers its special cases.
     names = [found]
     if match := STALE_READ.fullmatch(found):
         names.append(f"nonlinearizable:{match[1] or match[2]}.stale-read")
     elif match := STALE_READ.fullmatch(found.removesuffix(".lost-write")):
         names.append(f"nonlinearizable:{match[1] or match[2]}.lost-write")
-    return any(fnmatchcase(each, wanted) for each in names) and includes_kinds(faults | damage, needed)
+    return any(fnmatchcase(name, wanted) for name in names) and includes_kinds(faults | damage, needed)
 
 
 def _only_arms(kind: str) -> bool:
@@ -131,16 +135,18 @@ def list_search_signatures(
 
     The runs with faults went without the options that provoke the `avoided` signatures.
     """
-    anomalies = [_narrow(each) if each.data.get(ACCEPT_AS) in avoided else each for each in anomalies]
-    exact = [str(each.data[ACCEPT_AS]) for each in (*anomalies, *unreduced) if ACCEPT_AS in each.data]
+    anomalies = [_narrow(found) if found.data.get(ACCEPT_AS) in avoided else found for found in anomalies]
+
+    # An anomaly whose faults are incidental gets one signature for any fault.
     listed = list_signatures(anomalies, unreduced)
-    names = {each.partition("@")[0] for each in exact}
+    exact = [str(found.data[ACCEPT_AS]) for found in (*anomalies, *unreduced) if ACCEPT_AS in found.data]
+    names = {signature.partition("@")[0] for signature in exact}
     wide = [f"{name}@{ANY_FAULT}" for name in names if _needs_any_fault(name, listed)]
 
-    def select_uncovered(found: Iterable[Anomaly]) -> list[Anomaly]:
-        return [each for each in found if not any(covers(x, each.data.get(ACCEPT_AS, "")) for x in wide)]
+    def is_uncovered(anomaly: Anomaly) -> bool:
+        return not any(covers(pattern, anomaly.data.get(ACCEPT_AS, "")) for pattern in wide)
 
-    return sorted([*wide, *list_signatures(select_uncovered(anomalies), select_uncovered(unreduced))])
+    return sorted([*wide, *list_signatures(filter(is_uncovered, anomalies), filter(is_uncovered, unreduced))])
 
 
 def _needs_any_fault(name: str, signatures: Iterable[str]) -> bool:
@@ -202,24 +208,28 @@ def list_faults(history: History) -> dict[str, int]:
 
     A crash or a disk error that no operation triggered is omitted.
     """
-    faults: dict[object, list[Op]] = {}
+    events_by_fault: dict[object, list[Op]] = {}
     for op in history.injected_faults:
-        faults.setdefault(op.value.get("fault"), []).append(op)
+        events_by_fault.setdefault(op.value.get("fault"), []).append(op)
+
     began: dict[str, int] = {}
-    for ops in faults.values():
-        events = [
-            op
-            for op in ops
-            if op.type == "ok" and op.f in fault_kinds() and not op.value.get("params", {}).get(BEFORE_CRASH)
-        ]
-        kinds = {op.f for op in events}
-        if ops[-1].value.get("felt") is False:
-            kinds -= DISK_DAMAGE.keys()
-        if any(op.value.get("torn_write") for op in events):
-            kinds.add(TORN_WRITE)
+    for events in events_by_fault.values():
+        kinds = _list_kinds(events)
         if not all(map(_only_arms, kinds)):
-            began = dict.fromkeys(sorted(kinds), ops[0].time) | began
+            began = dict.fromkeys(sorted(kinds), events[0].time) | began
     return began
+
+
+def _list_kinds(events: Sequence[Op]) -> set[str]:
+    """Return the kinds through which one fault acted, except the cuts that only lead up to a crash."""
+    starts = [op for op in events if op.type == "ok" and op.f in fault_kinds()]
+    starts = [op for op in starts if not op.value.get("params", {}).get(BEFORE_CRASH)]
+    kinds = {op.f for op in starts}
+    if events[-1].value.get("felt") is False:
+        kinds -= DISK_DAMAGE.keys()
+    if any(op.value.get("torn_write") for op in starts):
+        kinds.add(TORN_WRITE)
+    return kinds
 
 
 def _select_faults(anomaly: Anomaly, history: History, faults: Mapping[str, int]) -> list[str]:
@@ -245,32 +255,38 @@ def sign_results(
     def sign(anomaly: Anomaly) -> Anomaly:
         if anomaly.allowed or SIGNATURE in anomaly.data:
             return anomaly
-        label = re.sub(r"\W+", "-", str(anomaly.data.get("label", "")))
-        label = "lost-write" if anomaly.data.get(MAY_BE_LOSS) else label
-        kind = "" if label in ("", anomaly.name) else f".{label}"
-        # In this workload, chance decides whether the update that a store loses is a deletion.
-        name = "lost-write" if (anomaly.name, workload) == ("resurrected-delete", "storage") else anomaly.name
+        name = _name_anomaly(anomaly, workload)
         kinds = ".".join(_select_faults(anomaly, history, faults))
-        signature = f"{name}:{workload}{kind}@{kinds}".removesuffix("@")
-        is_accepted = any(covers(each, signature) for each in accepted)
+        signatures = [f"{name}@{kinds}".removesuffix("@")]
         if anomaly.data.get(WITHOUT_FAULT):
             # Stale reads are often overwritten unseen. Accepting those must not accept what a fault loses.
-            signature = f"{name}:{workload}{kind}@{NO_FAULT}"
-            is_accepted |= any(covers(each, signature) for each in accepted)
-        return replace(anomaly, allowed=is_accepted, data={**anomaly.data, ACCEPT_AS: signature})
+            signatures.insert(0, f"{name}@{NO_FAULT}")
+        is_accepted = any(covers(pattern, signature) for pattern in accepted for signature in signatures)
+        return replace(anomaly, allowed=is_accepted, data={**anomaly.data, ACCEPT_AS: signatures[0]})
 
     def sign_all(result: Result) -> Result:
         result = replace(result, anomalies=tuple(map(sign, result.anomalies)))
-        is_waived = result.anomalies and all(each.allowed for each in result.anomalies)
+        is_waived = result.anomalies and all(anomaly.allowed for anomaly in result.anomalies)
         return _waive(result) if is_waived else result
 
-    return [sign_all(each) if each.verdict is Verdict.INVALID else each for each in results]
+    return [sign_all(result) if result.verdict is Verdict.INVALID else result for result in results]
+
+
+def _name_anomaly(anomaly: Anomaly, workload: str) -> str:
+    """Return the part of a signature before the faults, such as `nonlinearizable:register.stale-read`."""
+    label = re.sub(r"\W+", "-", str(anomaly.data.get("label", "")))
+    if anomaly.data.get(MAY_BE_LOSS):
+        label = "lost-write"
+    kind = "" if label in ("", anomaly.name) else f".{label}"
+    # In this workload, chance decides whether the update that a store loses is a deletion.
+    name = "lost-write" if (anomaly.name, workload) == ("resurrected-delete", "storage") else anomaly.name
+    return f"{name}:{workload}{kind}"
 
 
 def _waive(result: Result) -> Result:
     """Return the result that remains once all its violations are accepted."""
     # Accepting that a client is stuck also accepts that it did not read everything.
-    return replace(result, verdict=Verdict.VALID) if has_accepted_hang(result) else restore_doubt(result)
+    return replace(result, verdict=Verdict.VALID) if has_accepted_hang(result) else restore_verdict(result)
 
 
 def has_accepted_hang(result: Result) -> bool:

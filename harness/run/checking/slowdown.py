@@ -48,6 +48,8 @@ def find_slowdown(history: History, main_end_ns: int) -> Slowdown | None:
         return None
     first_fault_ns = min(fault.time for fault in history.faults)
     settled_ns = (healed_ns + main_end_ns) // 2
+
+    # Collect the latencies of each kind of operation on each node, in both periods.
     before: dict[_Series, list[float]] = {}
     after: dict[_Series, list[float]] = {}
     for operation in history.operations:
@@ -60,6 +62,7 @@ def find_slowdown(history: History, main_end_ns: int) -> Slowdown | None:
             before.setdefault(series, []).append(latency_ms)
         elif settled_ns <= operation.start < main_end_ns:
             after.setdefault(series, []).append(latency_ms)
+
     slowdowns = [
         Slowdown(
             operation=series.f,
@@ -70,7 +73,7 @@ def find_slowdown(history: History, main_end_ns: int) -> Slowdown | None:
         for series in after
         if _is_much_slower(before.get(series, []), after[series])
     ]
-    return max(slowdowns, key=lambda each: each.after_ms - each.before_ms, default=None)
+    return max(slowdowns, key=lambda slowdown: slowdown.after_ms - slowdown.before_ms, default=None)
 
 
 def _is_much_slower(before: list[float], after: list[float]) -> bool:

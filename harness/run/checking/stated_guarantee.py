@@ -45,39 +45,26 @@ def review_blame(
 
     `terms` is None for a system that is no adapter file, and thus knows its own guarantee.
     """
-    has_loss = any(each.name == "lost-write" for result in results for each in result.anomalies)
+    if terms is None and driver != LIBRDKAFKA:
+        return tuple(results)
+    has_loss = any(anomaly.name == "lost-write" for result in results for anomaly in result.anomalies)
 
     def review(anomaly: Anomaly) -> Anomaly:
         if anomaly.blame is not Blame.SERVER or anomaly.proof or anomaly.flaw or anomaly.allowed:
             return anomaly
-        row = get_anomaly_definition(anomaly.name)
-        faults = (
-            History(history.injected_faults)
-            if row.loss or row.at_end
-            else _list_faults_before(anomaly, history)
-        )
-        costs = [*_list_stated_costs(config, faults)]
-        if get_stated(config, ORDER) == "none" and not row.loss:  # Lag explains no permanent loss.
-            costs.append(Cost(ORDER.name, "none", "real-time", (Cause.STALE_COPY,), note=DESCRIPTIVE))
-        if driver == LIBRDKAFKA and faults.ops and _has_driven_transactions(history, config):
-            costs.append(Cost("driver", driver, "none", (Cause.LATE_REQUEST,), Blame.CLIENT, note=NO_KIP_890))
-        signs = {anomaly.name, *list_possible_causes(anomaly)}
-        if has_loss and anomaly.name.startswith(CYCLES):
-            signs.add(Cause.GONE)
-        for cost in costs:
-            if signs.intersection(cost.permits):
-                choice = UnsafeSetting(cost.setting, cost.value, cost.safe, cost.note)
-                return replace(anomaly, blame=cost.blame, permitted_by=choice)
+        costs = _list_costs(anomaly, history, config, driver)
+        if cost := _find_permitting_cost(anomaly, costs, has_loss=has_loss):
+            setting = UnsafeSetting(cost.setting, cost.value, cost.safe, cost.note)
+            return replace(anomaly, blame=cost.blame, permitted_by=setting)
         if terms is None or terms.text or _is_covered(anomaly, config):
             return anomaly
         return replace(anomaly, data=anomaly.data | {UNSTATED: True})
 
-    if terms is None and driver != LIBRDKAFKA:
-        return tuple(results)
-    return tuple(replace(each, anomalies=tuple(map(review, each.anomalies))) for each in results)
+    return tuple(replace(result, anomalies=tuple(map(review, result.anomalies))) for result in results)
 
 
 def describe_terms(config: Mapping[str, Any], terms: Terms, results: Sequence[Result] = ()) -> Iterator[str]:
+    """Yield remarks on the stated guarantee, and on why a lower isolation level may have been checked."""
     if stated := describe_stated(config):
         yield f"stated guarantee: {stated}"
     if terms.isolation and not (config.get("elle.consistency-model") or get_stated(config, ISOLATION)):
@@ -86,7 +73,7 @@ def describe_terms(config: Mapping[str, Any], terms: Terms, results: Sequence[Re
             f"to check another level, state it with --set {ISOLATION.name}"
         )
     if terms.reads_replicas and not config.get("elle.consistency-model"):
-        model = next(filter(None, (each.measures.get("consistency_model") for each in results)), "")
+        model = next(filter(None, (result.measures.get("consistency_model") for result in results)), "")
         limit = (
             "replicas ran reads at repeatable-read at most: "
             "no higher level can be checked with --set sql.reads=any"
@@ -95,6 +82,31 @@ def describe_terms(config: Mapping[str, Any], terms: Terms, results: Sequence[Re
             yield limit
         elif model.endswith("snapshot-isolation"):  # The replicas are not the reason for any other model.
             yield f"checked for {model.replace('-', ' ')}, and {limit}"
+
+
+def _list_costs(anomaly: Anomaly, history: History, config: Mapping[str, Any], driver: str) -> list[Cost]:
+    """Return what the stated guarantee and the driver permit after the faults that may cause an anomaly."""
+    row = get_anomaly_definition(anomaly.name)
+    if row.loss or row.at_end:
+        # The operations of these anomalies need not include the one that observed them.
+        faults = History(history.injected_faults)
+    else:
+        faults = _list_faults_before(anomaly, history)
+
+    costs = [*_list_stated_costs(config, faults)]
+    if get_stated(config, ORDER) == "none" and not row.loss:  # Lag explains no permanent loss.
+        costs.append(Cost(ORDER.name, "none", "real-time", (Cause.STALE_COPY,), note=DESCRIPTIVE))
+    if driver == LIBRDKAFKA and faults.ops and _has_driven_transactions(history, config):
+        costs.append(Cost("driver", driver, "none", (Cause.LATE_REQUEST,), Blame.CLIENT, note=NO_KIP_890))
+    return costs
+
+
+def _find_permitting_cost(anomaly: Anomaly, costs: Sequence[Cost], *, has_loss: bool) -> Cost | None:
+    """Return the first cost that permits the anomaly or one of its possible causes."""
+    causes = {anomaly.name, *list_possible_causes(anomaly)}
+    if has_loss and anomaly.name.startswith(CYCLES):
+        causes.add(Cause.GONE)
+    return next((cost for cost in costs if causes.intersection(cost.permits)), None)
 
 
 def _list_faults_before(anomaly: Anomaly, history: History) -> History:

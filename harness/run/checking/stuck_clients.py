@@ -9,6 +9,7 @@ import msgspec
 
 from ...api.failures import Failure, identify_anomaly
 from ...api.history.history import History
+from ...api.history.ops import Op
 from ...api.results import Anomaly
 from ...api.text.masking import mask_secrets_in_text
 from ..clients.attempts import OVERDUE_NS, Attempt, AttemptLog, Exchange
@@ -40,7 +41,7 @@ class StuckClient(msgspec.Struct, frozen=True):
 def find_stuck_clients(
     anomalies: Iterable[Anomaly], history: History, log: AttemptLog, failures: Sequence[Failure]
 ) -> tuple[StuckClient, ...]:
-    """Return at most one client for each name of an anomaly."""
+    """Return the evidence of at most one stuck client for each name of an anomaly."""
     found: dict[str, StuckClient] = {}
     for anomaly in anomalies:
         if anomaly.name in found:
@@ -48,6 +49,7 @@ def find_stuck_clients(
         if anomaly.name in TIMED_ANOMALIES:
             attempt = _find_attempt(anomaly, history, list(log.latest.values()))
         else:
+            # A failure, such as a stall, has the attempt that was logged with it.
             witnesses = (
                 witness
                 for failure, witness in zip(failures, log.witnesses, strict=False)
@@ -61,28 +63,36 @@ def find_stuck_clients(
 
 def _find_attempt(anomaly: Anomaly, history: History, attempts: Sequence[Attempt]) -> Attempt | None:
     """Return the latest attempt that repeats one of the anomaly's operations, within their span."""
-    ops = [history.ops[index] for index in anomaly.ops]
-    # An anomaly can merge several stuck clients, and its steps describe only one.
-    described = {history.ops[step.op].process for step in anomaly.story if step.op is not None}
-    ops = [op for op in ops if op.process in described] or ops
-    # Beside other operations, a final read only proves that the records exist.
-    ops = [op for op in ops if op.f != "final-read"] or ops
-    repeated = [(op.process, op.f, op.key) for op in ops]
-    own = None
+    ops = _select_stuck_operations(anomaly, history)
+    if not ops:
+        return None
+    earliest_ns = min(op.time for op in ops) - WINDOW_NS
+    last_index = max(op.index for op in ops)
+    stuck = [(op.process, op.f, op.key) for op in ops]
+
+    latest = None
     for attempt in reversed(attempts):
-        if attempt.invocation is None or not ops:
+        if attempt.invocation is None:
             continue
         invoked = history.ops[attempt.invocation]
-        is_earlier = attempt.time < min(op.time for op in ops) - WINDOW_NS
-        if is_earlier or invoked.index > max(op.index for op in ops):
+        if attempt.time < earliest_ns or invoked.index > last_index:
             continue
         # The member of a group that polled last need not be the one that has the partition.
         assigned = attempt.done.extra.get("assigned") or ()
         if anomaly.name == "consumer-stuck" and anomaly.where in assigned:
             return attempt
-        if own is None and (invoked.process, invoked.f, invoked.key) in repeated:
-            own = attempt
-    return own
+        if latest is None and (invoked.process, invoked.f, invoked.key) in stuck:
+            latest = attempt
+    return latest
+
+
+def _select_stuck_operations(anomaly: Anomaly, history: History) -> list[Op]:
+    ops = [history.ops[index] for index in anomaly.ops]
+    # An anomaly can merge several stuck clients, and its steps describe only one.
+    described = {history.ops[step.op].process for step in anomaly.story if step.op is not None}
+    ops = [op for op in ops if op.process in described] or ops
+    # Beside other operations, a final read only proves that the records exist.
+    return [op for op in ops if op.f != "final-read"] or ops
 
 
 def _describe_attempt(anomaly: Anomaly, attempt: Attempt) -> StuckClient:
@@ -101,14 +111,16 @@ def _select_exchanges(attempt: Attempt, subject: str) -> tuple[LastExchange, ...
     """Prefer the requests that name the subject, then those that failed or are lasting, then the latest."""
     names_subject = re.compile(rf"(?<![\w/]){re.escape(subject)}(?![\w/])").search
     ranked: dict[str, tuple[tuple[bool, bool, int], LastExchange]] = {}
-    for each in sorted(attempt.exchanges, key=lambda each: each.sent_ns):
-        if (response := _describe_response(each, attempt)) is None:
+    for exchange in sorted(attempt.exchanges, key=lambda exchange: exchange.sent_ns):
+        if (response := _describe_response(exchange, attempt)) is None:
             continue
-        request = f"{each.request.name} {each.request.arguments}"
+        request = f"{exchange.request.name} {exchange.request.arguments}"
         is_relevant = names_subject(request) is not None
-        rank = is_relevant, each.request.is_lasting or not each.is_answered, each.sent_ns
-        shown = LastExchange(each.sent_ns, _quote(request), _quote(response))
-        ranked[request if is_relevant else each.request.name] = rank, shown
+        rank = is_relevant, exchange.request.is_lasting or not exchange.is_answered, exchange.sent_ns
+        shown = LastExchange(exchange.sent_ns, _quote(request), _quote(response))
+        # Keep only the latest of equal requests. Those about other subjects count as equal by name.
+        ranked[request if is_relevant else exchange.request.name] = rank, shown
+
     best = sorted(ranked.values(), key=lambda pair: pair[0])[-MAX_SHOWN:]
     return tuple(sorted((shown for _, shown in best), key=lambda shown: shown.time))
 

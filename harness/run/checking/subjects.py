@@ -26,8 +26,11 @@ def find_unseen_expiries(plan: Plan, events: Sequence[NodeEvent], history: Histo
         if expiry.situation in plan.system.situations and expiry.party == absence.party
         if expiry.after_ms is not None and min(absence.ms, advanced_ms) > expiry.after_ms
     ]
-    counts = plan.system.count_situations(events) if exceeded else {}
-    if exceeded and not any(counts[expiry.situation] for expiry in exceeded):
+    if not exceeded:
+        return
+
+    counts = plan.system.count_situations(events)
+    if not any(counts[expiry.situation] for expiry in exceeded):
         reason = (
             f"an absence exceeded {exceeded[0].setting}, but no {exceeded[0].forgets} were seen to expire: "
             "leave out --time-limit, so that the faults wait for the server"

@@ -102,11 +102,13 @@ def count_faults_by_kind(
     has fired only if it was triggered.
     """
     started = [op for op in history.injected_faults if op.type == "invoke" and op.f in fault_kinds()]
+    # Faults are identified by their position in the schedule, and have the kind of their first event.
     kinds = {get_fault_index_in_schedule(op.value): op.f for op in reversed(started)}
     fired = {get_fault_index_in_schedule(op.value) for op in started if not fault_kinds()[op.f].only_arms}
     targets: dict[int, dict[str, None]] = {}
     for window in effective_spans(history):
         targets.setdefault(window.fault, {}).update(dict.fromkeys(window.targets))
+
     planned = Counter(fault.kind for fault in scheduled)
     absent = set(requested) - {op.f for op in started}
     tallies = {}
@@ -157,19 +159,18 @@ def count_final_reads_per_replica(history: History) -> dict[str, ReplicaTally]:
     for operation in history.operations:
         if (node := operation.final_at) is not None:
             by_node.setdefault(node, []).append(operation)
-    asked = max(
-        (len({_read_identity(read) for read in reads}) for reads in by_node.values()),
-        default=0,
-    )
+
+    # The node with the most distinct reads shows how many each should have answered.
+    expected = max((len(set(map(_read_identity, reads))) for reads in by_node.values()), default=0)
     tallies = {}
     for node, reads in by_node.items():
         answered = len({_read_identity(read) for read in reads if read.outcome == "ok"})
         errors = [read.completion.error for read in reads if read.completion and read.completion.error]
         tallies[node] = ReplicaTally(
             answered=answered,
-            unanswered=asked - answered,
+            unanswered=expected - answered,
             as_leader=bool(reads[0].invoke.extra.get(AS_LEADER)),
-            error=str(errors[-1]) if errors and answered < asked else "",
+            error=str(errors[-1]) if errors and answered < expected else "",
         )
     return tallies
 

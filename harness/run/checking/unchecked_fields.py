@@ -59,36 +59,54 @@ def list_unchecked(
     """Return the results and conditions that no checker read, and that the user has not declared."""
     if any(checker.checked_results is None for checker in checkers):
         return []
-    history = reading.history
+    unread_results = _list_unread_results(reading.history, checkers, results, context)
+    unread = _add_unread_fields(reading, checkers, unread_results)
+
+    operations = {f for f, _ in reading.history.outcome_counts}
     meanings = {meaning for checker in checkers for meaning in checker.list_field_meanings(context)}
-    found: list[Unchecked] = []
-    for f in (f for f, outcome in history.outcome_counts if outcome == "ok"):
-        known = [_get_checker_name(checker, f, context) for checker in checkers]
-        if any(map(_reads_result, checkers, results, known)):
-            continue
-        is_checked = partial(_is_checked, checkers, known, context)
-        is_set = "add" in known and any("remove" in checker.list_operations(context) for checker in checkers)
-        found += find_unread_results(history, f, is_checked, is_set=is_set)
-    fields = {name for checker in checkers for name in checker.checked_fields}
-    if not isinstance(history, FileHistory):
-        found = find_unread_fields(reading, fields, found)
-        conditional = {one.operation for one in found if any(CONDITION in guess for guess in one.guesses)}
-        found += find_rejections(reading, conditional)
-    elif reading.sample is not None:
-        found = find_unread_fields(
-            reading.sample, fields, found, is_sample=True, constant=reading.constant_fields
-        )
-    names = [f for f, _ in history.outcome_counts]
-    found = [one for one in found if one.operation in names]
     mapping = reading.report.applied
     declared = (*mapping.ignore, *mapping.checks)
-    return [
-        _keep_guesses(one, meanings)
-        for one in dict.fromkeys(found)
+
+    def is_unchecked(field: Unchecked) -> bool:
         # A checker that cannot check rejections has a guarantee that allows all of them.
-        if (one.path != OUTCOME or REJECTION in meanings)
-        and not any(is_selected(selector, one.operation, one.path) for selector in declared)
-    ]
+        if field.operation not in operations or (field.path == OUTCOME and REJECTION not in meanings):
+            return False
+        return not any(is_selected(selector, field.operation, field.path) for selector in declared)
+
+    return [_keep_guesses(field, meanings) for field in dict.fromkeys(unread) if is_unchecked(field)]
+
+
+def _list_unread_results(
+    history: History, checkers: Sequence[Checker], results: Sequence[Result], context: CheckContext
+) -> list[Unchecked]:
+    """Return what the successful operations returned, as far as no checker read it."""
+    unread: list[Unchecked] = []
+    for f in (f for f, outcome in history.outcome_counts if outcome == "ok"):
+        names = [_get_checker_name(checker, f, context) for checker in checkers]
+        if any(map(_reads_result, checkers, results, names)):
+            continue
+        is_checked = partial(_is_checked, checkers, names, context)
+        is_set = "add" in names and any("remove" in checker.list_operations(context) for checker in checkers)
+        unread += find_unread_results(history, f, is_checked, is_set=is_set)
+    return unread
+
+
+def _add_unread_fields(
+    reading: Reading, checkers: Sequence[Checker], unread_results: list[Unchecked]
+) -> list[Unchecked]:
+    """Return the unread results together with the other fields and the rejections that no checker read."""
+    checked = {name for checker in checkers for name in checker.checked_fields}
+    if isinstance(reading.history, FileHistory):
+        # A fast loader keeps all fields of only the first records, if of any.
+        if reading.sample is None:
+            return unread_results
+        return find_unread_fields(
+            reading.sample, checked, unread_results, is_sample=True, constant=reading.constant_fields
+        )
+
+    unread = find_unread_fields(reading, checked, unread_results)
+    conditional = {field.operation for field in unread if any(CONDITION in guess for guess in field.guesses)}
+    return [*unread, *find_rejections(reading, conditional)]
 
 
 def check_guesses(fields: Sequence[Unchecked], recheck: Recheck, *, operations: int, source: str) -> Coverage:
@@ -96,19 +114,20 @@ def check_guesses(fields: Sequence[Unchecked], recheck: Recheck, *, operations: 
     a likely one. `source` begins the message.
     """
     groups = _group_guesses(fields)
-    every = {one.selector: one.guesses[0] for group in groups for one in group}
     if not groups:
         return Coverage({}, [*fields], [])
+    first_guesses = {field.selector: field.guesses[0] for group in groups for field in group}
+
     checks: dict[str, str] = {}
     notes = []
     if operations > MAX_GUESSED_OPERATIONS:
-        option = HistoryMapping(checks=every).format_as_command_line()
+        option = HistoryMapping(checks=first_guesses).format_as_command_line()
         notes.append(f"above {MAX_GUESSED_OPERATIONS:,} operations, no meaning is inferred, such as {option}")
-    elif recheck(every) is Verdict.VALID:
-        checks = every
+    elif recheck(first_guesses) is Verdict.VALID:
+        checks = first_guesses
     else:
         checks, notes = _check_each_group(groups, recheck, source)
-    return Coverage(checks, [one for one in fields if one.selector not in checks], notes)
+    return Coverage(checks, [field for field in fields if field.selector not in checks], notes)
 
 
 def add_field_checks(
@@ -129,6 +148,7 @@ def add_field_checks(
             )
         if not has_field(reading, selector):
             raise UserError(f"{option}: no operation has this field: pass [OPERATION/]PATH as in the file")
+
     checks = {**mapping.checks, **guesses}
     declared = (selector.lower().partition("/") for selector in (*mapping.ignore, *checks))
     return msgspec.structs.replace(
@@ -157,6 +177,7 @@ def name_unchecked(result: RunResult, coverage: Coverage, *, strict: bool) -> Ru
 
 
 def add_coverage_to_report(report: MappingReport, coverage: Coverage) -> MappingReport:
+    """Return the report with the inferred meanings, the unchecked fields, and how to dismiss those."""
     checks = HistoryMapping(checks=coverage.checks)
     paths = {selector.partition("/")[2] for selector in coverage.checks}
     paths -= {one.path for one in coverage.unchecked}
@@ -210,8 +231,11 @@ def _group_guesses(fields: Sequence[Unchecked]) -> list[list[Unchecked]]:
     for field in sorted(fields, key=lambda one: (not one.is_likely, -len(one.path.rpartition(".")[2]))):
         if field.guesses:
             groups.setdefault(field.guesses, {}).setdefault(field.operation, field)
+
     order = [*FIELD_MEANINGS]
     ranked = sorted(groups, key=lambda guesses: (order.index(guesses[0].split(",")[0]), len(guesses)))
+
+    # Drop a field if an earlier group has given one of its meanings to another field of the operation.
     taken: set[tuple[str, str]] = set()
     kept = []
     for guesses in ranked:
@@ -225,31 +249,36 @@ def _group_guesses(fields: Sequence[Unchecked]) -> list[list[Unchecked]]:
 def _check_each_group(
     groups: Sequence[Sequence[Unchecked]], recheck: Recheck, source: str
 ) -> tuple[dict[str, str], list[str]]:
+    """Give each group the first of its guesses with which the history stays valid. Return those meanings, and
+    a note for each group that has none. Raise `UserError` if the history contradicts a likely meaning.
+    """
     checks: dict[str, str] = {}
     notes = []
-    families = {get_version_family(one.path) for group in groups for one in group} - {None}
+    families = {get_version_family(field.path) for group in groups for field in group} - {None}
     for group in groups:
-        verdicts = []
+        verdicts = set()
         for guess in group[0].guesses:
-            proposed = dict.fromkeys((one.selector for one in group), guess)
-            verdicts.append(recheck(checks | proposed))
-            if verdicts[-1] is Verdict.VALID:
+            proposed = dict.fromkeys((field.selector for field in group), guess)
+            verdicts.add(recheck(checks | proposed))
+            if Verdict.VALID in verdicts:
                 checks |= proposed
                 break
+        if Verdict.VALID in verdicts:
+            continue
+
+        # No guess holds, so report the first one.
+        guess, fields = group[0].guesses[0], describe_fields(group)
+        meaning = " and ".join(FIELD_MEANINGS[part] for part in guess.split(","))
+        likely = [field.is_likely for field in group]
+        is_likely = any(likely) if guess == COUNT else all(likely)
+        # Two kinds of version, such as a key's and the store's, need not agree with each other.
+        is_mixed = VERSION in guess and len(families) > 1
+        if Verdict.UNKNOWN in verdicts:
+            notes.append(f"{fields} could not be checked as {meaning}")
+        elif is_likely and not is_mixed:
+            raise _make_question(source, group, checks, meaning)
         else:
-            guess = group[0].guesses[0]
-            meaning = " and ".join(FIELD_MEANINGS[part] for part in guess.split(","))
-            if {*verdicts} != {Verdict.INVALID}:
-                notes.append(f"{describe_fields(group)} could not be checked as {meaning}")
-                continue
-            # Two kinds of version, such as a key's and the store's, need not agree with each other.
-            is_mixed = VERSION in guess and len(families) > 1
-            is_likely = all if guess != COUNT else any
-            if is_likely(one.is_likely for one in group) and not is_mixed:
-                raise _make_question(source, group, checks, meaning)
-            notes.append(
-                f"the history would be invalid with {describe_fields(group)} as {meaning} (see --check-field)"
-            )
+            notes.append(f"the history would be invalid with {fields} as {meaning} (see --check-field)")
     return checks, notes
 
 
