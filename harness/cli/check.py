@@ -434,33 +434,7 @@ def _recheck_stored_run(
         judged, system, judges, history, recording, scheduled, asked, run_control=controls.get
     )
     if before is not None:
-        for name in (
-            "interrupted",
-            "repro",
-            "sim_seconds",
-            "wall_seconds",
-            "phases",
-            "tested",
-            "steps",
-            "python",
-            "drawn",
-            "stuck_clients",
-            "stacks",
-        ):
-            setattr(result, name, getattr(before, name))
-        if result.tested is not None and result.tested.checklist:
-            assign_anomalies_to_scenarios(result.tested.checklist, result.anomalies, result.results)
-        # Releases before the probes measured in another way, so their runs keep their figures.
-        has_same_findings = {a.name for a in result.anomalies} == {a.name for a in before.anomalies}
-        if PROBE_INTERVAL.name not in spec.config and before.impact and has_same_findings:
-            result.impact = before.impact
-        result.history_digest = before.history_digest
-        result.trace_digest = before.trace_digest
-        if registry.is_adapter_file_path(spec.system):
-            # These come from the adapter, which a check does not execute.
-            result.promise = before.promise
-            if (result.verdict, len(result.anomalies)) == (before.verdict, len(before.anomalies)):
-                result.remarks = before.remarks
+        result = _keep_run_details(result, before, spec)
         if not parsed:
             copy_rerun_findings(before, result)
     else:
@@ -476,6 +450,41 @@ def _recheck_stored_run(
         asked_for = front_end.recheck_settings(spec.settings, parsed)
         result.repro = repro.format_repro_command(msgspec.structs.replace(spec, settings=asked_for))
     return Outcome(spec, result, folder, foreign)
+
+
+_RUN_DETAILS = (
+    "interrupted",
+    "repro",
+    "sim_seconds",
+    "wall_seconds",
+    "phases",
+    "tested",
+    "steps",
+    "python",
+    "drawn",
+    "stuck_clients",
+    "stacks",
+    "history_digest",
+    "trace_digest",
+)
+
+
+def _keep_run_details(result: RunResult, before: RunResult, spec: Spec) -> RunResult:
+    """Return the result of a new check together with what only the run itself could record in `before`."""
+    kept = {name: getattr(before, name) for name in _RUN_DETAILS}
+    if before.tested is not None and before.tested.checklist:
+        assign_anomalies_to_scenarios(before.tested.checklist, result.anomalies, result.results)
+
+    # Releases before the probes measured in another way, so their runs keep their figures.
+    has_same_findings = {a.name for a in result.anomalies} == {a.name for a in before.anomalies}
+    if PROBE_INTERVAL.name not in spec.config and before.impact and has_same_findings:
+        kept["impact"] = before.impact
+    if registry.is_adapter_file_path(spec.system):
+        # These come from the adapter, which a check does not execute.
+        kept["promise"] = before.promise
+        if (result.verdict, len(result.anomalies)) == (before.verdict, len(before.anomalies)):
+            kept["remarks"] = before.remarks
+    return msgspec.structs.replace(result, **kept)
 
 
 def _read_stored_result(folder: Path) -> RunResult | None:

@@ -73,15 +73,19 @@ def store_finding(
     result = check_and_explain(
         spec, plan.system, checkers, history, recording, len(schedule.faults), strict=False
     )
-    result.results = tuple(
+    results = tuple(
         msgspec.structs.replace(
-            each, anomalies=tuple(_add_cause(anomaly, state) for anomaly in each.anomalies)
+            checked, anomalies=tuple(_add_cause(anomaly, state) for anomaly in checked.anomalies)
         )
-        for each in result.results
+        for checked in result.results
     )
-    result.phases = phases
-    result.sim_seconds = round(history.end_ns / 1e9, 3)
-    result.repro = f"chaos replay {shlex.quote(shorten_path(folder))}"
+    result = msgspec.structs.replace(
+        result,
+        results=results,
+        phases=phases,
+        sim_seconds=round(history.end_ns / 1e9, 3),
+        repro=f"chaos replay {shlex.quote(shorten_path(folder))}",
+    )
     store.write_result(folder, result)
     return Outcome(spec, result, folder, history=history)
 
