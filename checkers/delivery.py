@@ -24,6 +24,7 @@ from typing import Any
 
 from ..harness.api.anomalies import get_anomaly_descriptions
 from ..harness.api.checker import CheckContext, Checker
+from ..harness.api.config.log_settings import ISOLATION_LEVEL
 from ..harness.api.history.history import History
 from ..harness.api.history.ops import Operation, Process
 from ..harness.api.history.pairs import make_hashable
@@ -86,7 +87,7 @@ class DeliveryChecker(Checker):
     operations = OPERATIONS
 
     def check(self, history: History, context: CheckContext) -> Result:
-        seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
+        seen = collect_observations(history, str(ISOLATION_LEVEL.read(context.config)))
         processors = collect_destinations(history.operations)
         retention = Retention(history, context.config, seen)
         found: list[Violation] = []

@@ -111,6 +111,7 @@ class LockChecker(Checker):
         if context.foreign and not context.config.get("lock.lease"):
             last_done = dict.fromkeys(last_done)
         every = [o for o in history.operations if o.f in ("acquire", "renew", "release", "use")]
+        # An imported history may lack the setting, and the workload's default says nothing about its leases.
         requested_ms = int(context.config.get("lock.ttl.ms", 0))
         grants = () if context.foreign else (op.extra.get("granted_ms") for op in history.ops)
         lease_ms = min([requested_ms, *filter(None, grants)])

@@ -34,7 +34,7 @@ LOCK_VALUE: Final = Scope("checker")(
 
 def get_lock_value_setting(context: CheckContext) -> str:
     """Return the value of `lock.value`. Raise `UserError` if it is not one of the choices."""
-    return str(LOCK_VALUE.parse(context.config.get(LOCK_VALUE.name, AUTO)))
+    return str(LOCK_VALUE.parse(LOCK_VALUE.read(context.config)))
 
 
 def check_keyless_history(

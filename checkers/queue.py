@@ -78,16 +78,17 @@ RULED_OUT: Mapping[str, frozenset[str]] = {"once": frozenset({"duplicate"}), "fi
 """The anomalies that each value of `queue.acknowledgement` rules out."""
 
 
+DELIVERY = Scope("checker")(
+    "queue.delivery",
+    "exactly-once",
+    "The queue's delivery guarantee: at-most-once allows losses, at-least-once allows duplicates",
+    choices=tuple(ALLOWED),
+)
+
+
 class TotalQueueChecker(TableChecker):
     description = "every acknowledged element is taken from the queue, as often as the queue guarantees"
-    settings = (
-        Scope("checker")(
-            "queue.delivery",
-            "exactly-once",
-            "The queue's delivery guarantee: at-most-once allows losses, at-least-once allows duplicates",
-            choices=tuple(ALLOWED),
-        ),
-    )
+    settings = (DELIVERY,)
     checked_results = ("dequeue", "receive", "drain")
     checked_fields = ("log_start", "partition", "offset")
     operations: Mapping[str, str] = {name: name for name in OPERATIONS}
@@ -100,7 +101,7 @@ class TotalQueueChecker(TableChecker):
     }
 
     def describe_held(self, result: Result, context: CheckContext) -> str:
-        delivery = str(context.config.get("queue.delivery", "exactly-once"))
+        delivery = str(DELIVERY.read(context.config))
         if any(anomaly.name not in ALLOWED[delivery] for anomaly in result.anomalies):
             return ""
         return f"every acknowledged element was delivered {delivery.replace('-', ' ')}"
@@ -168,6 +169,7 @@ class TotalQueueChecker(TableChecker):
         acknowledged = 0
         taken = recovered
         limit = int(context.config.get(LIMIT, 0))
+        # Without the setting, as in an imported history, nothing is known about acknowledgements.
         acknowledgement = context.config.get("queue.acknowledgement", "")
         unseen = UnseenDeliveries(history, context.config, foreign=context.foreign) if limit else None
         retention = Retention(history, context.config)
@@ -197,7 +199,7 @@ class TotalQueueChecker(TableChecker):
         if not acknowledged:
             doubts = [f"none of {operations} operations was a successful enqueue"]
         measures = {"acknowledged": acknowledged, "taken": taken, "recovered": recovered}
-        delivery = str(context.config.get("queue.delivery", "exactly-once"))
+        delivery = str(DELIVERY.read(context.config))
         allowed = ALLOWED[delivery] - RULED_OUT.get(acknowledgement, set())
         if not context.config.get(f"{LIMIT}.exact", True):
             allowed |= {"over-delivered"}

@@ -33,6 +33,7 @@ class Witnesses:
         """`scale` reduces the share, for identities that cannot be replaced. `only_at_heals` is for keys that
         are deleted: a value can only reappear if its key stays in use from before a fault into it.
         """
+        # Without the setting, behave as the releases before it did (see former_defaults.toml).
         self._share = float(test.config.get(WITNESS_SHARE.name, 0)) * scale
         self._count_fault_events = test.count_heals if only_at_heals else test.count_fault_events
         self._used_at: dict[int, int] = {}

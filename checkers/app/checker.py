@@ -24,7 +24,7 @@ from ...harness.tools.app.comparison import (
     TORN,
     UNEXPECTED,
 )
-from ...harness.tools.app.settings import CHECK_SETTINGS, RECHECK_CONTRACT
+from ...harness.tools.app.settings import CHECK_SETTINGS, GUARANTEE, RECHECK_CONTRACT
 
 
 class AppChecker(Checker):
@@ -42,7 +42,7 @@ class AppChecker(Checker):
             "exactly-once": "no output of the application was lost or duplicated",
             "at-least-once": "no output of the application was lost",
             "at-most-once": "no output of the application was duplicated",
-        }.get(str(context.config.get("app.promise", "exactly-once")), "")
+        }.get(str(GUARANTEE.read(context.config)), "")
 
     def list_waits(self, history: History, context: CheckContext) -> Sequence[Wait]:
         from .final_reads import collect_inputs_and_outputs

@@ -27,6 +27,7 @@ from ...harness.tools.app.matching import (
     text_extractor,
 )
 from ...harness.tools.app.records import input_amount
+from ...harness.tools.app.settings import MATCH
 from .aggregates.totals import Total
 from .aggregates.windows import Span, extract_time_window_identifier, parse_window_start_and_end
 from .expected_values import parse_output_value
@@ -193,7 +194,7 @@ def collect_inputs_and_outputs(
     outputs: dict[tuple[str, int], OutputRecord] = {}
     last: dict[str, Operation] = {}
     adds = build_sum_or_count_extractor(config)
-    match = distinct_id_extractor(str(config.get("app.match", "")))
+    match = distinct_id_extractor(str(MATCH.read(config)))
     operations = stored.operations
     if get_output_kind(config) is OutputKind.REDIS and not get_output_url_options(config):
         operations = ignore_lock_keys(operations, match)

@@ -36,6 +36,7 @@ from ...harness.tools.app.comparison import (
 )
 from ...harness.tools.app.endpoints import OutputKind, get_output_kind, get_output_topics, is_database_output
 from ...harness.tools.app.records import DEFAULT
+from ...harness.tools.app.settings import GUARANTEE, ORDERED
 from ..findings import AnomalyInstance, Explanation, group_findings_into_anomalies
 from ..violations import operation_events
 from .aggregates.backlog import explain_hidden_backlog
@@ -79,8 +80,8 @@ def check_app_history(history: History, context: CheckContext) -> Result:
         history, config, program.collect_written_offsets(get_input_topics(config))
     )
     expected = Expectations(
-        DeliveryGuarantee(str(config.get("app.promise", DeliveryGuarantee.EXACTLY_ONCE))),
-        ordered=bool(config.get("app.ordered", True))
+        DeliveryGuarantee(str(GUARANTEE.read(config))),
+        ordered=bool(ORDERED.read(config))
         and not is_database_output(config)
         and not is_http_input(config)
         and not any(send.invoke.extra.get("unkeyed") for send in known.sends.values()),

@@ -9,6 +9,7 @@ import msgspec
 
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
+from ...harness.api.config.log_settings import ISOLATION_LEVEL
 from ...harness.api.diagnosis.symptoms import drop_symptoms
 from ...harness.api.history.history import History
 from ...harness.api.results import NOT_READ_BACK, Result, Verdict, add_violations
@@ -54,7 +55,7 @@ class ExactlyOnceChecker(Checker):
     anomalies = ANOMALIES
 
     def check(self, history: History, context: CheckContext) -> Result:
-        seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
+        seen = collect_observations(history, str(ISOLATION_LEVEL.read(context.config)))
         in_transaction = str(context.config.get("eos.offsets", "transaction")) == "transaction"
         transfers = collect_transfers(seen, offsets_in_transaction=in_transaction)
         outputs = collect_output_records(seen, transfers)

@@ -19,6 +19,7 @@ from collections.abc import Mapping
 
 from ...harness.api.anomalies import Cause, get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
+from ...harness.api.config.log_settings import ISOLATION_LEVEL
 from ...harness.api.history.history import History
 from ...harness.api.results import Result
 from ..log.observations import collect_observations
@@ -74,7 +75,7 @@ class GroupChecker(Checker):
         return f"every record was processed {'exactly' if _needs_once(context) else 'at least'} once"
 
     def check(self, history: History, context: CheckContext) -> Result:
-        seen = collect_observations(history, str(context.config.get("isolation.level", "read_committed")))
+        seen = collect_observations(history, str(ISOLATION_LEVEL.read(context.config)))
         every = parse_poll_cycles(history.operations)
         effects = collect_processed_records(history.operations)
         missing, doubts = find_lost_records(every, effects, seen, Retention(history, context.config, seen))

@@ -11,6 +11,7 @@ import msgspec
 
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
+from ...harness.api.config.log_settings import TRANSACTION_TIMEOUT
 from ...harness.api.history.history import History
 from ...harness.api.history.ops import Op
 from ...harness.api.results import Result
@@ -29,7 +30,7 @@ class FencingChecker(Checker):
     anomalies = get_anomaly_descriptions("unfenced-commit")
 
     def check(self, history: History, context: CheckContext) -> Result:
-        timeout_ms = float(context.config.get("transaction.timeout.ms", 10_000))
+        timeout_ms = float(TRANSACTION_TIMEOUT.read(context.config))
         if context.config.get("eos.assignment") == "subscribe":
             return _check_expelled_members(history, context, timeout_ms)
         zombies = list_zombies(history.ops, timeout_ms)

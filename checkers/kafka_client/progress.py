@@ -54,7 +54,7 @@ class ProgressChecker(Checker):
     anomalies = get_anomaly_descriptions("client-stuck")
 
     def check(self, history: History, context: CheckContext) -> Result:
-        grace_s = int(context.config.get(RECOVERY.name, RECOVERY.default)) / 1000
+        grace_s = int(RECOVERY.read(context.config)) / 1000
         periods = list_quiet_periods(history.ops, context.main_end_ns, grace_s)
         by_completion = {o.completion.index: o for o in history.operations if o.completion}
         found = [

@@ -67,7 +67,7 @@ def check_cas_readings(
     """Run `check` once for each plausible meaning of the values that compare-and-set operations returned.
     Raise `UserError` if the verdict depends on the meaning.
     """
-    stated = CAS_RESULT.parse(context.config.get(CAS_RESULT.name, AUTO))
+    stated = CAS_RESULT.parse(CAS_RESULT.read(context.config))
     swaps = list(_iter_cas_results(columns, model, with_null=stated == FOUND))
     if stated == FOUND:
         return check(_mismatches_to_reads(columns, swaps))

@@ -45,7 +45,7 @@ def check_write_results(
 
     Without one, raise `UserError` if the results look like previous values and the verdict depends on that.
     """
-    stated = WRITE_RESULT.parse(context.config.get(WRITE_RESULT.name, AUTO))
+    stated = WRITE_RESULT.parse(WRITE_RESULT.read(context.config))
     if model.name not in MODELS_WITH_WRITES:
         return check(columns, model)
     if stated == IGNORED:

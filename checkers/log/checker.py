@@ -11,7 +11,7 @@ from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext, Checker
 from ...harness.api.config.app_input import is_http_input
 from ...harness.api.config.grace_periods import GracePeriods
-from ...harness.api.config.log_settings import EXACT_OFFSETS
+from ...harness.api.config.log_settings import EXACT_OFFSETS, ISOLATION_LEVEL
 from ...harness.api.diagnosis.symptoms import drop_symptoms
 from ...harness.api.history.history import History
 from ...harness.api.results import NO_FINAL_READ, NOT_READ_BACK, Result, Verdict, add_note, add_violations
@@ -122,7 +122,7 @@ class LogChecker(Checker):
         if is_http_input(context.config):
             # The `send` operations of this run are HTTP requests, which write to no log.
             return Result(checker="log", verdict=Verdict.VALID)
-        isolation = str(context.config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(context.config))
         seen = collect_observations(history, isolation, foreign=context.foreign)
         if context.foreign:
             reject_sends_without_partition(seen)
@@ -233,7 +233,7 @@ def _check_real_time_order(seen: Observations, context: CheckContext) -> list[Vi
         found += find_unfenced_commits(
             seen,
             starts_lazily=context.foreign or context.has_driver,
-            has_exact_offsets=config.get(EXACT_OFFSETS.name, "all") == "all",
+            has_exact_offsets=EXACT_OFFSETS.read(config) == "all",
         )
     return found
 

@@ -49,7 +49,7 @@ def find_frontier_violations(
     for partition in seen.partitions.values():
         frontier = Frontier(seen, partition)
         # Otherwise, a deposed leader may acknowledge a record, or the record gets its offset later.
-        if is_replicated and config.get(EXACT_OFFSETS.name, "all") == "all":
+        if is_replicated and EXACT_OFFSETS.read(config) == "all":
             found += frontier.find_low_sends()
         if context.has_recovered:
             found += frontier.find_low_ends(is_replicated and not config.get(VISIBILITY_DELAY.name))

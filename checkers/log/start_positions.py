@@ -27,6 +27,7 @@ def starts_at_zero(config: Mapping[str, Any]) -> bool | None:
     """Return whether a consumer with no committed offset starts reading at offset 0, or None if the
     configuration does not say.
     """
+    # Imported histories and some systems lack these settings, which is no sign that records are removed.
     removes = (
         float(config.get("log.retention.ms", -1)) >= 0 or float(config.get("log.retention.bytes", -1)) >= 0
     )

@@ -284,6 +284,7 @@ def get_consistency_model(context: CheckContext) -> str:
     asked = _get_elle_checker_option(context, "consistency-model", None)
     if asked:
         return parse_consistency_model(str(asked)).name
+    # An imported history may lack the setting, and each system has its own default.
     model = ISOLATION.get(str(context.config.get("isolation", "")), DEFAULT)
     model = stated.get_stated(context.config, stated.ISOLATION) or model
     reads_standby = context.config.get("reads") == "standby"

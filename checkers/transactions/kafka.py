@@ -20,6 +20,7 @@ import numpy as np
 
 from ...harness.api.anomalies import get_anomaly_descriptions
 from ...harness.api.checker import CheckContext
+from ...harness.api.config.log_settings import ISOLATION_LEVEL
 from ...harness.api.diagnosis.blame import assign_blame_to_anomalies
 from ...harness.api.history.history import History
 from ...harness.api.results import NOT_READ_BACK, Anomaly, Result, TimelineEntry, Verdict, add_violations
@@ -96,7 +97,7 @@ def _summarize(violations: Sequence[str], atomicity: Atomicity | None, isolation
 def get_isolation_level(history: History, context: CheckContext) -> str:
     """Return the consumers' isolation level as recorded in the history, or else as configured."""
     levels = (str(op.extra["isolation"]) for op in history.ops if "isolation" in op.extra)
-    return next(levels, str(context.config.get("isolation.level", READ_COMMITTED)))
+    return next(levels, str(ISOLATION_LEVEL.read(context.config)))
 
 
 def _mark_read_sends(txns: Transactions) -> Flags:

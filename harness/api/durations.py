@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from .schedule import Fault
+from .settings import Scope
 from .topology import Topology
 
 SHORT_SHARE = 0.2
@@ -120,6 +121,28 @@ def derive_waits(longest_ms: int = USUAL_TIMEOUT_MS, *, op: int = 2, stall: int 
     multiples = {"op": op, "stall": stall, "recovery": 12, "final": 24}
     unit_ms = max(longest_ms, USUAL_TIMEOUT_MS)
     return {f"{name}.timeout.ms": times * unit_ms for name, times in multiples.items()}
+
+
+_WAITS_MS = derive_waits()
+OP_TIMEOUT = Scope("harness")(
+    "op.timeout.ms",
+    _WAITS_MS["op.timeout.ms"],
+    "Timeout of one operation. After it, the outcome is `info` (unknown) and the client process is replaced",
+    minimum=1,
+)
+RECOVERY_TIMEOUT = Scope("harness")(
+    "recovery.timeout.ms",
+    _WAITS_MS["recovery.timeout.ms"],
+    "Timeout for the cluster to become healthy after all faults are healed",
+    minimum=1,
+)
+FINAL_TIMEOUT = Scope("harness")(
+    "final.timeout.ms",
+    _WAITS_MS["final.timeout.ms"],
+    "Timeout for the final reads, and for each repetition at a replica. "
+    "It starts again while a backlog shrinks",
+    minimum=1,
+)
 
 
 class Pace(msgspec.Struct, frozen=True, kw_only=True):

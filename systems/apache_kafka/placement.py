@@ -30,7 +30,7 @@ _TOPIC = re.compile(r"([\w.-]+)=(\d{1,9}(?:[:,]\d{1,9})*)", re.ASCII)
 def parse_assignments(config: Mapping[str, Any]) -> Assignments:
     """Return the value of `kafka.replica.assignment`. Raises `UserError` if it is malformed."""
     assignments: Assignments = {}
-    for word in str(config.get(ASSIGNMENT.name, "")).split():
+    for word in str(ASSIGNMENT.read(config)).split():
         if (found := _TOPIC.fullmatch(word)) is None:
             raise UserError(f"{ASSIGNMENT.name}: expected TOPIC=1:2:3,2:3:1, got '{word[:100]}'")
         assignments[found[1]] = [tuple(map(int, each.split(":"))) for each in found[2].split(",")]

@@ -117,7 +117,7 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         ports = {"quorum": 9093} if config["process.roles"] != "broker" else {}
-        separate = 0 if ports else config.get(CONTROLLERS.name, CONTROLLERS.default)
+        separate = 0 if ports else CONTROLLERS.read(config)
         controllers = (NodeInfo(f"c{i}", "controller", 100 + i, 9093) for i in range(1, separate + 1))
         return (
             *(NodeInfo(f"b{i}", "broker", i, 9092, ports=ports) for i in range(1, count + 1)),
@@ -129,7 +129,7 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
         if str(given.get("spares", 0)) != "0":
             # The voters of the controller quorum are fixed, so only a broker that is not one can come and go.
             defaults[ROLES.name] = "broker"
-        if str(given.get(CONTROLLERS.name, 1)) != "1":
+        if str(CONTROLLERS.read(given)) != "1":
             defaults[ROLES.name] = "broker"
         return defaults
 
@@ -142,7 +142,7 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
                 f"{ROLES.name}={config[ROLES.name]}: a spare broker cannot join the controller quorum: "
                 f"pass --set {ROLES.name}=broker"
             )
-        if config.get(CONTROLLERS.name, 1) != 1 and config[ROLES.name] != "broker":
+        if CONTROLLERS.read(config) != 1 and config[ROLES.name] != "broker":
             raise UserError(
                 f"{CONTROLLERS.name}: with {ROLES.name}={config[ROLES.name]}, every broker is a controller: "
                 f"pass --set {ROLES.name}=broker"
@@ -214,7 +214,7 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
             "queue.delivery.limit.exact": False,
             # Without a response, a client cannot verify that the broker acquired only one record for it.
             "queue.prefetch": "buffer" if self.driver else "batch",
-            "queue.delivery.limit": given.get(DELIVERY_LIMIT.name, DELIVERY_LIMIT.default),
+            "queue.delivery.limit": DELIVERY_LIMIT.read(given),
         }
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:

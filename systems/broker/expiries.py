@@ -11,6 +11,7 @@ from ...harness.api.anomalies import Cause
 from ...harness.api.durations import get_failover_ms
 from ...harness.api.expiry import Expiry
 from ...harness.api.settings import Value
+from ..clients.kafka.settings import GROUP_PROTOCOL
 
 MINUTE_MS = 60_000
 CLEANINGS = 6
@@ -87,7 +88,7 @@ def _list_tombstone_limits(config: Mapping[str, Any]) -> Iterator[Expiry]:
 
 def _describe_offset_limit(config: Mapping[str, Any]) -> Expiry:
     skips = config["auto.offset.reset"] == "latest"
-    is_classic = config.get("group.protocol", "classic") == "classic"
+    is_classic = GROUP_PROTOCOL.read(config) == "classic"
     session_ms = config["session.timeout.ms" if is_classic else "group.consumer.session.timeout.ms"]
     return Expiry(
         setting="offsets.retention.minutes",

@@ -15,8 +15,189 @@ topic, broker = Scope("topic"), Scope("broker")
 
 MAX_LONG = 9223372036854775807
 
+REPLICATION_FACTOR = topic("replication.factor", 3, "Replicas of each partition.", minimum=1)
+NUM_PARTITIONS = broker(
+    "num.partitions",
+    1,
+    "Number of partitions of automatically created topics.",
+    minimum=1,
+    ignored=(
+        Ignored(
+            "by a workload that creates its topics: use its own setting, such as produce.partitions",
+            lambda usage: "log" in usage.capabilities,
+        ),
+    ),
+)
+CLEANER_BACKOFF = broker(
+    "log.cleaner.backoff.ms", 1000, "How often a broker looks for logs to compact.", minimum=10
+)
+RETENTION_CHECK_INTERVAL = broker(
+    "log.retention.check.interval.ms",
+    1000,
+    "How often a broker checks for log segments that exceed the retention limits.",
+    minimum=10,
+)
+PRODUCER_ID_EXPIRATION = broker(
+    "producer.id.expiration.ms",
+    86_400_000,
+    "Idle time after which a partition discards a producer's sequence numbers. A later retry is appended "
+    "as a new batch.",
+    minimum=1,
+)
+AUTO_CREATE_TOPICS = broker(
+    "auto.create.topics.enable", False, "Whether asking for a topic's metadata creates it."
+)
+BROKER_HEARTBEAT_INTERVAL = broker(
+    "broker.heartbeat.interval.ms",
+    500,
+    "How often a broker sends a heartbeat to the active controller.",
+    minimum=10,
+)
+BROKER_SESSION_TIMEOUT = broker(
+    "broker.session.timeout.ms",
+    3000,
+    "Time without a heartbeat after which the controller fences a broker.",
+    minimum=50,
+)
+QUORUM_ELECTION_TIMEOUT = broker(
+    "controller.quorum.election.timeout.ms",
+    1000,
+    "Time without contact from the active controller after which another controller starts an election.",
+    minimum=50,
+)
+QUORUM_FETCH_TIMEOUT = broker(
+    "controller.quorum.fetch.timeout.ms",
+    2000,
+    "How long the active controller may go without hearing from a majority of the "
+    "controllers before it resigns.",
+    minimum=50,
+)
+QUORUM_APPEND_ENTRIES = broker(
+    "controller.quorum.append.max.entries",
+    64,
+    "Maximum number of metadata log entries per replication request between controllers.",
+    minimum=1,
+    varies=(64, 1),
+)
+QUORUM_SNAPSHOT_ENTRIES = broker(
+    "controller.quorum.snapshot.entries",
+    1000,
+    "Number of metadata log entries after which a controller replaces them with a snapshot.",
+    minimum=1,
+    varies=(1000, 5),
+)
+REPLICA_LAG_TIME = broker(
+    "replica.lag.time.max.ms",
+    2000,
+    "How long a follower may lag before its leader proposes to drop it from the ISR.",
+    minimum=50,
+)
+REPLICA_FETCH_WAIT = broker(
+    "replica.fetch.wait.max.ms",
+    500,
+    "Maximum time that a leader waits for new records before it answers a follower's fetch request.",
+    minimum=0,
+)
+REPLICA_FETCH_MIN_BYTES = broker(
+    "replica.fetch.min.bytes",
+    1,
+    "Number of bytes that a leader waits to accumulate before it answers a follower's fetch request.",
+    minimum=0,
+)
+REPLICA_FETCH_MAX_BYTES = broker(
+    "replica.fetch.max.bytes",
+    1 << 20,
+    "Maximum bytes per partition in a follower's fetch.",
+    minimum=1024,
+    varies=(1 << 20, 1024),
+)
+REPLICA_FETCH_RESPONSE_BYTES = broker(
+    "replica.fetch.response.max.bytes",
+    10 << 20,
+    "Maximum total bytes in a follower's fetch.",
+    minimum=1024,
+)
+REPLICA_FETCH_BACKOFF = broker(
+    "replica.fetch.backoff.ms", 100, "A follower's pause after a failed fetch.", minimum=1
+)
+REPLICA_SOCKET_TIMEOUT = broker(
+    "replica.socket.timeout.ms",
+    2000,
+    "Timeout of a follower's fetch, in addition to replica.fetch.wait.max.ms.",
+    minimum=50,
+)
+UNCLEAN_RECOVERY_TIMEOUT = broker(
+    "unclean.recovery.timeout.ms",
+    5000,
+    "With unclean.recovery.strategy=aggressive, how long the controller waits for replicas to report "
+    "their logs before it elects a leader.",
+    minimum=0,
+)
+PARTITION_VERIFICATION = broker(
+    "transaction.partition.verification.enable",
+    True,
+    "Whether a leader verifies a transaction with the coordinator before appending "
+    "its first record (KIP-890).",
+)
+FIRST_PRODUCER_EPOCH = broker(
+    "producer.epoch.first",
+    0,
+    "Initial epoch of transactional producer ids. A value near the maximum, 32,767, exhausts the epochs "
+    "after a few transactions. Apache Kafka always starts at 0.",
+    minimum=0,
+    maximum=32_765,
+)
+TRANSACTION_MAX_TIMEOUT = broker(
+    "transaction.max.timeout.ms",
+    900_000,
+    "Largest transaction.timeout.ms that a producer may ask for.",
+    minimum=1000,
+)
+OFFSETS_COMMIT_TIMEOUT = broker(
+    "offsets.commit.timeout.ms",
+    5000,
+    "How long a coordinator waits for its own write to be replicated.",
+    minimum=50,
+)
+OFFSETS_RETENTION = broker(
+    "offsets.retention.minutes",
+    10_080.0,
+    "How long a group without members keeps its committed offsets; "
+    "the value is in minutes and may be fractional.",
+    minimum=0.001,
+)
+OFFSETS_CHECK_INTERVAL = broker(
+    "offsets.retention.check.interval.ms",
+    600_000,
+    "How often a coordinator looks for offsets that have expired.",
+    minimum=1,
+)
+QUOTA_WINDOWS = broker(
+    "quota.window.num",
+    11,
+    "Number of windows over which a client's rate is measured. "
+    "A short burst may use the combined quota of all windows except one.",
+    minimum=2,
+)
+QUOTA_WINDOW_SIZE = broker(
+    "quota.window.size.seconds",
+    1,
+    "Length in seconds of each time window over which a client's rate is measured for quotas.",
+    minimum=1,
+)
+GROUP_ASSIGNORS = broker(
+    "group.consumer.assignors",
+    "uniform,range",
+    "Server-side assignors for `group.protocol=consumer`. The first is used if no member requests one.",
+)
+GROUP_MAX_SIZE = broker(
+    "group.consumer.max.size",
+    2_147_483_647,
+    "Maximum number of members in a group (`group.protocol=consumer`).",
+    minimum=1,
+)
 BROKER: tuple[Setting, ...] = (
-    topic("replication.factor", 3, "Replicas of each partition.", minimum=1),
+    REPLICATION_FACTOR,
     topic(
         "min.insync.replicas",
         2,
@@ -59,7 +240,7 @@ BROKER: tuple[Setting, ...] = (
         "limits. compact: keep only the latest record per key.",
         choices=("delete", "compact", "compact,delete", "delete,compact"),
     ),
-    broker("log.cleaner.backoff.ms", 1000, "How often a broker looks for logs to compact.", minimum=10),
+    CLEANER_BACKOFF,
     topic(
         "log.cleaner.min.cleanable.ratio",
         0.5,
@@ -107,19 +288,8 @@ BROKER: tuple[Setting, ...] = (
         "segment's first one starts a new segment, even if the active one is not full.",
         minimum=1,
     ),
-    broker(
-        "log.retention.check.interval.ms",
-        1000,
-        "How often a broker checks for log segments that exceed the retention limits.",
-        minimum=10,
-    ),
-    broker(
-        "producer.id.expiration.ms",
-        86_400_000,
-        "Idle time after which a partition discards a producer's sequence numbers. A later retry is appended "
-        "as a new batch.",
-        minimum=1,
-    ),
+    RETENTION_CHECK_INTERVAL,
+    PRODUCER_ID_EXPIRATION,
     topic("message.max.bytes", 1_048_588, "Maximum size of a record batch in bytes.", minimum=100),
     topic(
         "log.message.timestamp.type",
@@ -127,102 +297,27 @@ BROKER: tuple[Setting, ...] = (
         "Source of record timestamps: the producer's clock (CreateTime) or the broker's (LogAppendTime).",
         choices=("CreateTime", "LogAppendTime"),
     ),
-    broker(
-        "num.partitions",
-        1,
-        "Number of partitions of automatically created topics.",
-        minimum=1,
-        ignored=(
-            Ignored(
-                "by a workload that creates its topics: use its own setting, such as produce.partitions",
-                lambda usage: "log" in usage.capabilities,
-            ),
-        ),
-    ),
+    NUM_PARTITIONS,
     broker(
         "client.reports",
         False,
         "Whether brokers record what clients read, write and commit. "
         "`chaos app` uses this to explain anomalies.",
     ),
-    broker("auto.create.topics.enable", False, "Whether asking for a topic's metadata creates it."),
-    broker(
-        "broker.heartbeat.interval.ms",
-        500,
-        "How often a broker sends a heartbeat to the active controller.",
-        minimum=10,
-    ),
-    broker(
-        "broker.session.timeout.ms",
-        3000,
-        "Time without a heartbeat after which the controller fences a broker.",
-        minimum=50,
-    ),
-    broker(
-        "controller.quorum.election.timeout.ms",
-        1000,
-        "Time without contact from the active controller after which another controller starts an election.",
-        minimum=50,
-    ),
-    broker(
-        "controller.quorum.fetch.timeout.ms",
-        2000,
-        "How long the active controller may go without hearing from a majority of the "
-        "controllers before it resigns.",
-        minimum=50,
-    ),
-    broker(
-        "controller.quorum.append.max.entries",
-        64,
-        "Maximum number of metadata log entries per replication request between controllers.",
-        minimum=1,
-        varies=(64, 1),
-    ),
-    broker(
-        "controller.quorum.snapshot.entries",
-        1000,
-        "Number of metadata log entries after which a controller replaces them with a snapshot.",
-        minimum=1,
-        varies=(1000, 5),
-    ),
-    broker(
-        "replica.lag.time.max.ms",
-        2000,
-        "How long a follower may lag before its leader proposes to drop it from the ISR.",
-        minimum=50,
-    ),
-    broker(
-        "replica.fetch.wait.max.ms",
-        500,
-        "Maximum time that a leader waits for new records before it answers a follower's fetch request.",
-        minimum=0,
-    ),
-    broker(
-        "replica.fetch.min.bytes",
-        1,
-        "Number of bytes that a leader waits to accumulate before it answers a follower's fetch request.",
-        minimum=0,
-    ),
-    broker(
-        "replica.fetch.max.bytes",
-        1 << 20,
-        "Maximum bytes per partition in a follower's fetch.",
-        minimum=1024,
-        varies=(1 << 20, 1024),
-    ),
-    broker(
-        "replica.fetch.response.max.bytes",
-        10 << 20,
-        "Maximum total bytes in a follower's fetch.",
-        minimum=1024,
-    ),
-    broker("replica.fetch.backoff.ms", 100, "A follower's pause after a failed fetch.", minimum=1),
-    broker(
-        "replica.socket.timeout.ms",
-        2000,
-        "Timeout of a follower's fetch, in addition to replica.fetch.wait.max.ms.",
-        minimum=50,
-    ),
+    AUTO_CREATE_TOPICS,
+    BROKER_HEARTBEAT_INTERVAL,
+    BROKER_SESSION_TIMEOUT,
+    QUORUM_ELECTION_TIMEOUT,
+    QUORUM_FETCH_TIMEOUT,
+    QUORUM_APPEND_ENTRIES,
+    QUORUM_SNAPSHOT_ENTRIES,
+    REPLICA_LAG_TIME,
+    REPLICA_FETCH_WAIT,
+    REPLICA_FETCH_MIN_BYTES,
+    REPLICA_FETCH_MAX_BYTES,
+    REPLICA_FETCH_RESPONSE_BYTES,
+    REPLICA_FETCH_BACKOFF,
+    REPLICA_SOCKET_TIMEOUT,
     broker(
         "eligible.leader.replicas.version",
         1,
@@ -231,13 +326,7 @@ BROKER: tuple[Setting, ...] = (
         minimum=0,
         maximum=1,
     ),
-    broker(
-        "unclean.recovery.timeout.ms",
-        5000,
-        "With unclean.recovery.strategy=aggressive, how long the controller waits for replicas to report "
-        "their logs before it elects a leader.",
-        minimum=0,
-    ),
+    UNCLEAN_RECOVERY_TIMEOUT,
     broker(
         "transaction.version",
         2,
@@ -247,26 +336,9 @@ BROKER: tuple[Setting, ...] = (
         minimum=0,
         maximum=2,
     ),
-    broker(
-        "transaction.partition.verification.enable",
-        True,
-        "Whether a leader verifies a transaction with the coordinator before appending "
-        "its first record (KIP-890).",
-    ),
-    broker(
-        "producer.epoch.first",
-        0,
-        "Initial epoch of transactional producer ids. A value near the maximum, 32,767, exhausts the epochs "
-        "after a few transactions. Apache Kafka always starts at 0.",
-        minimum=0,
-        maximum=32_765,
-    ),
-    broker(
-        "transaction.max.timeout.ms",
-        900_000,
-        "Largest transaction.timeout.ms that a producer may ask for.",
-        minimum=1000,
-    ),
+    PARTITION_VERIFICATION,
+    FIRST_PRODUCER_EPOCH,
+    TRANSACTION_MAX_TIMEOUT,
     broker(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         1000,
@@ -289,19 +361,8 @@ BROKER: tuple[Setting, ...] = (
         minimum=1,
         varies=(4, 1),
     ),
-    broker(
-        "offsets.commit.timeout.ms",
-        5000,
-        "How long a coordinator waits for its own write to be replicated.",
-        minimum=50,
-    ),
-    broker(
-        "offsets.retention.minutes",
-        10_080.0,
-        "How long a group without members keeps its committed offsets; "
-        "the value is in minutes and may be fractional.",
-        minimum=0.001,
-    ),
+    OFFSETS_COMMIT_TIMEOUT,
+    OFFSETS_RETENTION,
     broker(
         "offsets.retention.start",
         "empty",
@@ -309,12 +370,7 @@ BROKER: tuple[Setting, ...] = (
         "commit: at the commit, even while the group runs, as before Kafka 2.1.",
         choices=("empty", "commit"),
     ),
-    broker(
-        "offsets.retention.check.interval.ms",
-        600_000,
-        "How often a coordinator looks for offsets that have expired.",
-        minimum=1,
-    ),
+    OFFSETS_CHECK_INTERVAL,
     broker(
         "fetch.sendfile.min.bytes",
         65_536,
@@ -344,19 +400,8 @@ BROKER: tuple[Setting, ...] = (
         "Apache Kafka sets this quota only through AlterClientQuotas.",
         minimum=0,
     ),
-    broker(
-        "quota.window.num",
-        11,
-        "Number of windows over which a client's rate is measured. "
-        "A short burst may use the combined quota of all windows except one.",
-        minimum=2,
-    ),
-    broker(
-        "quota.window.size.seconds",
-        1,
-        "Length in seconds of each time window over which a client's rate is measured for quotas.",
-        minimum=1,
-    ),
+    QUOTA_WINDOWS,
+    QUOTA_WINDOW_SIZE,
     broker(
         "group.initial.rebalance.delay.ms",
         500,
@@ -377,17 +422,8 @@ BROKER: tuple[Setting, ...] = (
         "Heartbeat interval that the coordinator assigns to group members (`group.protocol=consumer`).",
         minimum=1,
     ),
-    broker(
-        "group.consumer.assignors",
-        "uniform,range",
-        "Server-side assignors for `group.protocol=consumer`. The first is used if no member requests one.",
-    ),
-    broker(
-        "group.consumer.max.size",
-        2_147_483_647,
-        "Maximum number of members in a group (`group.protocol=consumer`).",
-        minimum=1,
-    ),
+    GROUP_ASSIGNORS,
+    GROUP_MAX_SIZE,
 )
 
 _INTERNAL_REPLICAS = tuple(

@@ -63,8 +63,8 @@ _HARNESS_WAITS_MS = derive_waits(MAX_DIVISOR * USUAL_TIMEOUT_MS) | {"membership.
 
 def read_divisor(given: Mapping[str, Any]) -> int | None:
     """Return the divisor of Kafka's timeouts, or None if the run has the short ones."""
-    divisor = int(DIVISOR.parse(given.get(DIVISOR.name, DIVISOR.default)))
-    if has_real_defaults(given) or PROFILE.parse(given.get(PROFILE.name, PROFILE.default)) == "kafka":
+    divisor = int(DIVISOR.parse(DIVISOR.read(given)))
+    if has_real_defaults(given) or PROFILE.parse(PROFILE.read(given)) == "kafka":
         return divisor
     if divisor != DIVISOR.default:
         raise UserError(f"{DIVISOR.name}={divisor} divides Kafka's timeouts: pass --set {PROFILE.name}=kafka")

@@ -157,7 +157,7 @@ class StoreProtocol(WireProtocol):
     ) -> None:
         if is_replica:
             config = {**config, **self.replica_reads}
-            limit_s = config.get(PROBE_TIMEOUT.name, PROBE_TIMEOUT.default) / 1000
+            limit_s = PROBE_TIMEOUT.read(config) / 1000
             lacking = f"the replica {node} does not show a write to {writer}"
             advice = (
                 "if it holds no data by design, list it in the adapter's `without_data`; "

@@ -16,6 +16,7 @@ from ...harness.api.capabilities import Concurrent, DefiniteFailure, Indetermina
 from ...harness.api.cluster import Cluster
 from .replication import Replication
 from .ring import hash_to_ring_position
+from .settings import REQUESTS_PER_NODE
 
 
 class StoreError(Indeterminate):
@@ -93,7 +94,7 @@ class StoreClient:
         self._cluster = cluster
         self._local = local
         self._served = 0
-        self._per_node = int(config.get("client.requests.per.node", 0))
+        self._per_node = int(REQUESTS_PER_NODE.read(config))
         self._skips_refused = bool(self._per_node and config.get("client.skip.refused"))
         self._connection: Connection | None = None
         self._timeout_s = int(config["client.timeout.ms"]) / 1000

@@ -36,7 +36,7 @@ from .messages import Found, Read, Store, Stored, Update
 from .quorums import Quorums, ReplicaRequest, has_quorum
 from .replica import are_versioned_values_equal
 from .replication import Quorum
-from .settings import get_quorum_size
+from .settings import READ_TIMEOUT, get_quorum_size
 from .storage import Storage
 from .versions import Cell, WrongType, merge
 from .versions.formatting import (
@@ -77,7 +77,7 @@ class Coordinator:
         self._window_ms = int(config["max.hint.window.ms"])
         self._is_window_persistent = bool(config["hint.window.persistent"])
         self._timeout_s = int(config["coordinator.timeout.ms"]) / 1000
-        self._read_timeout_s = int(config.get("coordinator.read.timeout.ms", 0)) / 1000
+        self._read_timeout_s = int(READ_TIMEOUT.read(config)) / 1000
         self._reports = bool(config["replica.reports"])
         self._last_ns = 0
         self._writes = 0

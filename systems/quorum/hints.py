@@ -17,6 +17,7 @@ from .events import HintExpired, HintHandedOn, HintReplayed
 from .liveness import Liveness
 from .membership.service import Membership
 from .messages import Store, Stored
+from .settings import HINT_INTERVAL
 from .storage import Hint, Storage
 from .violations import report_violation
 
@@ -37,7 +38,7 @@ class Handoff:
         self._liveness = liveness
         self._longest_ns = int(env.config["gc.grace.ms"]) * 1_000_000
         self._per_second = int(env.config["hinted.handoff.per.second"])
-        self._interval_s = int(env.config.get("hinted.handoff.interval.ms", 0)) / 1000
+        self._interval_s = int(HINT_INTERVAL.read(env.config)) / 1000
         self._next_s = 0.0
         self._wake = asyncio.Event()
         liveness.on_alive(lambda peer: self._wake.set())

@@ -24,6 +24,25 @@ _NOT_RAFT = (
 _HINTS_ONLY = (ignored_unless("hinted.handoff.enabled", True),)
 _PERIODIC_ONLY = (ignored_unless("commitlog.sync", "periodic"),)
 
+REQUESTS_PER_NODE = store(
+    "client.requests.per.node",
+    0,
+    "Number of successful requests after which a client moves to the next node; 0 means only after a failure",
+    minimum=0,
+)
+READ_TIMEOUT = store(
+    "coordinator.read.timeout.ms",
+    0,
+    "How long a coordinator waits for the quorum of a read; 0 means coordinator.timeout.ms",
+    minimum=0,
+)
+HINT_INTERVAL = store(
+    "hinted.handoff.interval.ms",
+    0,
+    "Interval of the rounds of hint delivery, as in Cassandra: one round closes the hints for a node "
+    "that is up, and the next sends them. 0 sends them at once",
+    minimum=0,
+)
 SETTINGS: tuple[Setting, ...] = (
     DEFAULTS,
     store("replication.factor", 3, "N: number of replicas of each key", minimum=1),
@@ -123,13 +142,7 @@ SETTINGS: tuple[Setting, ...] = (
         "Also stop storing hints for a node if its oldest hint is older than max.hint.window.ms",
         ignored=_HINTS_ONLY,
     ),
-    store(
-        "hinted.handoff.interval.ms",
-        0,
-        "Interval of the rounds of hint delivery, as in Cassandra: one round closes the hints for a node "
-        "that is up, and the next sends them. 0 sends them at once",
-        minimum=0,
-    ),
+    HINT_INTERVAL,
     store(
         "hinted.handoff.per.second",
         0,
@@ -215,12 +228,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     store("ring.vnodes", 16, "Number of virtual nodes per node", minimum=1),
     store("coordinator.timeout.ms", 2_000, "How long a coordinator waits for its quorum", minimum=1),
-    store(
-        "coordinator.read.timeout.ms",
-        0,
-        "How long a coordinator waits for the quorum of a read; 0 means coordinator.timeout.ms",
-        minimum=0,
-    ),
+    READ_TIMEOUT,
     store(
         "client.timeout.ms",
         5_000,
@@ -233,13 +241,7 @@ SETTINGS: tuple[Setting, ...] = (
             ),
         ),
     ),
-    store(
-        "client.requests.per.node",
-        0,
-        "Number of successful requests after which a client moves to the next node; "
-        "0 means only after a failure",
-        minimum=0,
-    ),
+    REQUESTS_PER_NODE,
     store(
         "client.skip.refused",
         True,

@@ -23,7 +23,8 @@ from typing import Any
 from ...harness.api.capabilities import Consumer, Log, Producer, TopicPartition
 from ...harness.api.checker import CheckContext
 from ...harness.api.config.grace_periods import GracePeriods
-from ...harness.api.config.log_settings import CONTRACT_SETTINGS
+from ...harness.api.config.log_settings import CONTRACT_SETTINGS, ISOLATION_LEVEL
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat
@@ -183,7 +184,7 @@ class CompactedKv(Workload):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
         putter = _TableWriter(log, _get_transactional_id(slot, test.concurrency, test.config))
-        isolation = str(test.config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(test.config))
         viewer = _ViewReader(
             log,
             _list_compacted_topic_partitions(test.config),
@@ -205,7 +206,7 @@ class CompactedKv(Workload):
         return BySlot({slot: puts if slot < writers else views for slot in range(test.concurrency)})
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         writers = _count_writer_clients(test.concurrency)
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._puts, limit_ms=limit_ms * 0.2) for slot in range(writers)
@@ -277,7 +278,7 @@ class _FinalView(UntilDone):
     """
 
     def __init__(self, kind: str, config: Mapping[str, Any]) -> None:
-        super().__init__(limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.6)
+        super().__init__(limit_ms=float(FINAL_TIMEOUT.read(config)) * 0.6)
         self._kind = kind
         # The liveness checker reports `lso-stuck` only after a batch could have timed out too.
         grace = GracePeriods(config)

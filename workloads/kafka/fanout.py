@@ -11,7 +11,8 @@ from typing import Any
 
 from ...harness.api.capabilities import Log
 from ...harness.api.checker import CheckContext
-from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, ISOLATION_LEVEL
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Phases, Rate
@@ -79,7 +80,7 @@ class Fanout(SoleConsumers, ReadsLogBack):
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
-        isolation = str(test.config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(test.config))
         sender = Sender(log)
         follower = SoleGroupConsumer(
             log,
@@ -102,7 +103,7 @@ class Fanout(SoleConsumers, ReadsLogBack):
         return BySlot(slots)
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         senders = _count_producer_clients(test.concurrency, test.config)
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.2) for slot in range(senders)

@@ -27,7 +27,8 @@ from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, Producer, Record, TopicPartition
 from ...harness.api.checker import CheckContext
-from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, ISOLATION_LEVEL
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Pause, Phases, Rate, Stateless, Wait
 from ...harness.api.history.history import History
@@ -140,7 +141,7 @@ class HotKey(OneTopic, ReadsLogBack):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
         log: Log = test.system.client("log", test.cluster, host, config)
-        isolation = str(config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(config))
         consumers = _get_consumer_workers(test.concurrency, test.config)
         own = [p for p in self.get_partitions(config) if consumers[p.partition % len(consumers)] == slot]
         tail = TailingConsumer(log, own, self._reached.setdefault(slot, {}), isolation)
@@ -165,7 +166,7 @@ class HotKey(OneTopic, ReadsLogBack):
         return BySlot({slot: polling if slot in consumers else sending for slot in range(test.concurrency)})
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         consumers = _get_consumer_workers(test.concurrency, test.config)
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._clicks, limit_ms=limit_ms * 0.1)

@@ -22,7 +22,8 @@ from typing import Any
 from ...harness.api.anomalies import Cause
 from ...harness.api.capabilities import Log, TopicPartition
 from ...harness.api.checker import CheckContext
-from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, ISOLATION_LEVEL
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait
 from ...harness.api.history.history import History
@@ -130,7 +131,7 @@ class KeyedOrder(OneTopic, ReadsLogBack):
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
-        isolation = str(test.config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(test.config))
         consumers = _get_consumer_workers(test.concurrency)
         own = [p for p in self.get_partitions(test.config) if consumers[p.partition % len(consumers)] == slot]
         sender = Sender(log, keyed=sends_keys(test.config))
@@ -162,7 +163,7 @@ class KeyedOrder(OneTopic, ReadsLogBack):
         return BySlot(slots)
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         consumers = _get_consumer_workers(test.concurrency)[: _get_final_partition_count(test.config)]
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.2)

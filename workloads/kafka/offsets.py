@@ -15,7 +15,8 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ...harness.api.capabilities import Consumer, Log, TopicPartition
-from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, ISOLATION_LEVEL
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Once, Phases, Rate, Repeat
 from ...harness.api.settings import Setting
@@ -58,7 +59,7 @@ class Offsets(OneTopic, ReadsLogBack):
         probe = EndOffsetReader(log, self.get_partitions(test.config))
         reader = Reader(
             log,
-            str(test.config.get("isolation.level", "read_committed")),
+            str(ISOLATION_LEVEL.read(test.config)),
             high_watermark=False,
             config=test.config,
         )
@@ -76,7 +77,7 @@ class Offsets(OneTopic, ReadsLogBack):
         return BySlot({slot: probing if slot % 2 else sending for slot in range(test.concurrency)})
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.2)
             for slot in range(0, test.concurrency, 2)

@@ -17,10 +17,12 @@ from ...harness.api.config.log_settings import (
     CONTRACT_SETTINGS,
     FINAL_PROGRESS,
     FINAL_SENTINEL,
+    ISOLATION_LEVEL,
     NEW_TOPIC_INTERVAL,
     PADDING,
     VARIED_FETCHES,
 )
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Generator, Rate
 from ...harness.api.permitted_anomalies import Cost, Strain
@@ -105,7 +107,7 @@ class Produce(OneTopic, ReadsLogBack):
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
-        isolation = str(test.config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(test.config))
         sender = Sender(
             log, 0 if test.config["produce.batch.records"] else get_request_spacing_ms(test.config)
         )
@@ -144,7 +146,7 @@ class Produce(OneTopic, ReadsLogBack):
         return self._topics.add_creations(slots)
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         everything = ReadBack(
             self.get_partition_names(test.config), limit_ms=limit_ms * 0.9, stable_limit_ms=0
         )

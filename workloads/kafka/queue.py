@@ -27,6 +27,7 @@ from typing import Any
 
 from ...harness.api.capabilities import Consumer, DefiniteFailure, Log, Record, TopicPartition
 from ...harness.api.config.log_settings import CONTRACT_SETTINGS, RETRIED_COMMITS
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Phases, Rate, Repeat, Stateless, Wait
 from ...harness.api.settings import Setting
@@ -92,7 +93,7 @@ class Queue(OneTopic):
         return BySlot({slot: taking if slot % 2 else putting for slot in range(test.concurrency)})
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._puts, limit_ms=limit_ms * 0.2)
             for slot in range(0, test.concurrency, 2)

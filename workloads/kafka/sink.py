@@ -32,7 +32,8 @@ import msgspec
 
 from ...harness.api.capabilities import Consumer, Log, Record, TopicPartition
 from ...harness.api.checker import CheckContext
-from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, RETRIED_COMMITS
+from ...harness.api.config.log_settings import BEYOND_END, CONTRACT_SETTINGS, ISOLATION_LEVEL, RETRIED_COMMITS
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.generators import BySlot, Context, Generator, Once, Phases, Rate, Wait, get_shrunk_ms
@@ -176,7 +177,7 @@ class Sink(ReadsLogBack):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
         log: Log = test.system.client("log", test.cluster, host, config)
-        isolation = str(config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(config))
         database = self._database
         if database is None:
             database = PostgresDatabase(cast(Mode, config["sink.mode"]), str(config["sink.url"]))
@@ -209,7 +210,7 @@ class Sink(ReadsLogBack):
         return BySlot(slots)
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         names = [str(p) for p in _list_source_partitions(test.config)]
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.1)

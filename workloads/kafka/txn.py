@@ -34,10 +34,13 @@ from ...harness.api.config.log_settings import (
     CONTRACT_SETTINGS,
     FINAL_PROGRESS,
     FINAL_SENTINEL,
+    ISOLATION_LEVEL,
     NEW_TOPIC_INTERVAL,
     PADDING,
+    TRANSACTION_TIMEOUT,
     VARIED_FETCHES,
 )
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.errors import UserError
 from ...harness.api.expiry import Party
 from ...harness.api.features.variations import Variation
@@ -169,7 +172,7 @@ class Txn(ReadsLogBack):
 
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         log: Log = test.system.client("log", test.cluster, host, test.config)
-        isolation = str(test.config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(test.config))
         instances = _TransactionalClient(
             log,
             _list_topic_partitions(test.config),
@@ -192,19 +195,19 @@ class Txn(ReadsLogBack):
 
     def generator(self, test: Test) -> Generator:
         config = test.config
-        timeout_ms = float(config.get("transaction.timeout.ms", 10_000))
+        timeout_ms = float(TRANSACTION_TIMEOUT.read(config))
         hazards = Hazards(
             abort=float(config["txn.abort.probability"]),
             crash=float(config["txn.crash.probability"]),
             stall=float(config["txn.stall.probability"]),
             stall_ms=(0.2 * timeout_ms, 1.3 * timeout_ms),
-            hold_ms=float(config.get(HOLD.name, 0)),
+            hold_ms=float(HOLD.read(config)),
         )
         return self._topics.add_creations(Rate(_Transactions(self, test.config, hazards), test.rate))
 
     def final_generator(self, test: Test) -> Generator:
         config = test.config
-        limit_ms = float(config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(config))
         everything = ReadBack(
             [str(p) for p in _list_topic_partitions(config)],
             limit_ms=_get_read_limit_ms(config),
@@ -239,13 +242,14 @@ def _list_topic_partitions(config: Mapping[str, Any]) -> list[TopicPartition]:
 
 
 def _get_read_limit_ms(config: Mapping[str, Any]) -> float:
-    return float(config.get("final.timeout.ms", 120_000)) * 0.5
+    return float(FINAL_TIMEOUT.read(config)) * 0.5
 
 
 def _retention_may_cut(config: Mapping[str, Any]) -> bool:
     """Return True if retention can remove records while their transaction is still open."""
+    # Not every system has the retention settings.
     age_ms = float(config.get("log.retention.ms", -1))
-    by_age = 0 <= age_ms <= float(config.get("transaction.timeout.ms", 10_000))
+    by_age = 0 <= age_ms <= float(TRANSACTION_TIMEOUT.read(config))
     return by_age or int(config.get("log.retention.bytes", -1)) >= 0
 
 

@@ -128,8 +128,9 @@ class _Updates:
         self._live = _get_counter_names(test.config)
         self.used = list(self._live)
         self._aimed_at = test.fault_subjects
+        # Without the setting, behave as the releases before it did (see former_defaults.toml).
         self._limit = int(test.config.get(MAX_UNKNOWN.name, 0))
-        self._max_amount = int(test.config.get(MAX_AMOUNT.name, MAX_AMOUNT.default))
+        self._max_amount = int(MAX_AMOUNT.read(test.config))
         self._unknown = dict.fromkeys(self._live, 0)
         """The number of increments with an unknown outcome, for each counter that has no successor."""
         self._acknowledged: set[str] = set()

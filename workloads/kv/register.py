@@ -138,6 +138,7 @@ class Register(Workload):
                 return Invocation(f="cas", key=key, value=[self._seen.get(key), self._values])
             return Invocation(f="write", key=key, value=self._values)
 
+        # Without the setting, reread nothing, as the releases before it did (see former_defaults.toml).
         operations = RereadDoubtfulWrites(
             Repeat(make_random_register_operation),
             int(test.config.get(REREADS.name, 0)),

@@ -83,7 +83,7 @@ def _select_capabilities(test: Test) -> frozenset[str]:
     features = test.system.get_store_features(test.config)
     if "key-value" not in offered:
         return frozenset({"transactions"})
-    if not test.config.get(ATOMIC.name, True):
+    if not ATOMIC.read(test.config):
         return offered - BATCHES - {"compare-and-set"}
     if features.shares_keys and "batches" not in offered:
         return offered
@@ -105,7 +105,7 @@ class _Operations:
         deletes = features.deletes and test.config[DELETES.name]
         self._deletes_in_batches = deletes and "batches" in offered
         available = {
-            "batch": test.config.get(ATOMIC.name, True) and not offered.isdisjoint(BATCHES),
+            "batch": ATOMIC.read(test.config) and not offered.isdisjoint(BATCHES),
             "delete": deletes,
             "cas": "compare-and-set" in offered,
             "action": self._actions,

@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...harness.api.capabilities import Messages
+from ...harness.api.durations import FINAL_TIMEOUT
 from ...harness.api.generators import Context, Generator, Rate, Repeat, Wait
 from ...harness.api.settings import Scope, Setting
 from ...harness.api.workload import Client, Completion, Invocation, Test, Workload, fail, ok
@@ -140,7 +141,7 @@ class MessagesWorkload(Workload):
             self._held,
             taking,
             longest_ms=float(test.config["messages.redelivery.ms"]) if is_due else 0.0,
-            limit_ms=float(test.config.get("final.timeout.ms", 120_000)) * 0.9,
+            limit_ms=float(FINAL_TIMEOUT.read(test.config)) * 0.9,
         )
 
 

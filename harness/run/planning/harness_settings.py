@@ -5,7 +5,7 @@ from __future__ import annotations
 from ...api import expiry
 from ...api.config import nemesis_settings
 from ...api.config.real_defaults import EXTENDED
-from ...api.durations import derive_waits
+from ...api.durations import FINAL_TIMEOUT, OP_TIMEOUT, RECOVERY_TIMEOUT, derive_waits
 from ...api.probes import PROBE_GUARDS, PROBE_INTERVAL, PROBE_KEYS
 from ...api.settings import Scope, Setting
 from ...drivers.system import SETTINGS as DRIVER_SETTINGS
@@ -16,7 +16,6 @@ from . import fault_frequency, high_load, overtime
 from .final_reads import CATCH_UP_TIMEOUT, FINAL_READS
 
 harness = Scope("harness")
-_WAITS_MS = derive_waits()
 VIOLATION_WAIT = harness(
     "violation.wait.ms",
     12_000,  # A client that has run into the default `op.timeout.ms` can try again.
@@ -26,7 +25,7 @@ VIOLATION_WAIT = harness(
 )
 STALL_TIMEOUT = harness(
     "stall.timeout.ms",
-    _WAITS_MS["stall.timeout.ms"],
+    derive_waits()["stall.timeout.ms"],
     "How long after a failover all reads or all writes may fail on a healthy majority. "
     "Time spent waiting for a CPU does not count",
     minimum=1,
@@ -40,13 +39,7 @@ STORAGE_CHECK_TIMEOUT = harness(
 
 SETTINGS: tuple[Setting, ...] = (
     EXTENDED,
-    harness(
-        "op.timeout.ms",
-        _WAITS_MS["op.timeout.ms"],
-        "Timeout of one operation. After it, the outcome is `info` "
-        "(unknown) and the client process is replaced",
-        minimum=1,
-    ),
+    OP_TIMEOUT,
     harness(
         "start.timeout.ms",
         1_800_000,
@@ -67,19 +60,8 @@ SETTINGS: tuple[Setting, ...] = (
         "including restarts and membership changes",
         minimum=1,
     ),
-    harness(
-        "recovery.timeout.ms",
-        _WAITS_MS["recovery.timeout.ms"],
-        "Timeout for the cluster to become healthy after all faults are healed",
-        minimum=1,
-    ),
-    harness(
-        "final.timeout.ms",
-        _WAITS_MS["final.timeout.ms"],
-        "Timeout for the final reads, and for each repetition at a replica. "
-        "It starts again while a backlog shrinks",
-        minimum=1,
-    ),
+    RECOVERY_TIMEOUT,
+    FINAL_TIMEOUT,
     VIOLATION_WAIT,
     PROBE_INTERVAL,
     PROBE_KEYS,

@@ -16,19 +16,33 @@ ADAPTIVE_WAIT = "app.adaptive.wait"
 ORDER_SCOPE = "app.order.scope"
 KEY_PARTITIONS = "app.key.partitions"
 DUPLICATES, AFTER_CRASH = "app.duplicates", "after-crash"
+MATCH = workload(
+    "app.match",
+    "",
+    "The part of an output that holds its input id: a JSONPath, key or header:NAME. "
+    "If empty, the whole record is searched",
+)
+GUARANTEE = workload(
+    "app.promise",
+    "exactly-once",
+    "The delivery guarantee: how often each input must appear in the output",
+    choices=tuple(DeliveryGuarantee),
+)
+EACH = workload(
+    "app.each",
+    "",
+    "Expected number of outputs per input; if empty, 1 is assumed. 0 allows one or more, "
+    "if they all differ; 1+1 gives one count per topic in `app.output`",
+)
+TOMBSTONES = workload(
+    "app.tombstones",
+    True,
+    "Whether a tombstone counts as the output of an input that has no other output",
+)
+ORDERED = workload("app.ordered", True, "Whether the outputs of a key must be in the order of its inputs")
 CHECK_SETTINGS: tuple[Setting, ...] = (
-    workload(
-        "app.match",
-        "",
-        "The part of an output that holds its input id: a JSONPath, key or header:NAME. "
-        "If empty, the whole record is searched",
-    ),
-    workload(
-        "app.promise",
-        "exactly-once",
-        "The delivery guarantee: how often each input must appear in the output",
-        choices=tuple(DeliveryGuarantee),
-    ),
+    MATCH,
+    GUARANTEE,
     workload(
         DUPLICATES,
         "any",
@@ -36,12 +50,7 @@ CHECK_SETTINGS: tuple[Setting, ...] = (
         "those of a clean stop or an orderly rebalance, are violations",
         choices=("any", AFTER_CRASH),
     ),
-    workload(
-        "app.each",
-        "",
-        "Expected number of outputs per input; if empty, 1 is assumed. 0 allows one or more, "
-        "if they all differ; 1+1 gives one count per topic in `app.output`",
-    ),
+    EACH,
     workload(
         "app.sum",
         "",
@@ -61,12 +70,8 @@ CHECK_SETTINGS: tuple[Setting, ...] = (
     workload(
         "app.where", "", "A condition that selects the inputs that must have outputs, such as @.amount > 30"
     ),
-    workload(
-        "app.tombstones",
-        True,
-        "Whether a tombstone counts as the output of an input that has no other output",
-    ),
-    workload("app.ordered", True, "Whether the outputs of a key must be in the order of its inputs"),
+    TOMBSTONES,
+    ORDERED,
     workload(
         ORDER_SCOPE,
         "key",
@@ -87,13 +92,15 @@ RECHECK_CONTRACT = workload(
     "",
     "A contract file that `chaos check` applies instead of the contract whose results the run stored",
 )
+CONTRACT = workload(
+    "app.contract",
+    "",
+    "A Python file that encodes inputs, decodes outputs and defines the correct outputs",
+)
+SCHEMA = workload("app.schema", "", "An Avro schema file with which the inputs are encoded")
 ENCODING_SETTINGS: tuple[Setting, ...] = (
-    workload(
-        "app.contract",
-        "",
-        "A Python file that encodes inputs, decodes outputs and defines the correct outputs",
-    ),
-    workload("app.schema", "", "An Avro schema file with which the inputs are encoded"),
+    CONTRACT,
+    SCHEMA,
 )
 
 

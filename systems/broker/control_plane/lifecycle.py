@@ -21,6 +21,7 @@ from ...clients.kafka.wire import messages
 from ...raft.messages import ObserveReply, ObserveRequest, Snapshot, codec
 from ...raft.observers import MAX_ENTRIES
 from ...rpc import create_rpc_link_to_peer
+from ..settings import BROKER_HEARTBEAT_INTERVAL, BROKER_SESSION_TIMEOUT
 from ..timeouts import RANDOM_PHASE
 from .controller_client import ControllerClient
 from .lease import Lease
@@ -54,12 +55,12 @@ class Lifecycle:
         self.epoch = -1
         self.has_replayed_log = False
         """True once `image` has reached the end of the metadata log, which may precede the registration."""
-        self.lease = Lease(int(env.config.get("broker.session.timeout.ms", 3000)))
+        self.lease = Lease(int(BROKER_SESSION_TIMEOUT.read(env.config)))
         self.in_service = asyncio.Event()
         """Set once the controller has unfenced this broker for the first time."""
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """A future that receives the fatal exception if a background task fails."""
-        self._heartbeat_ms = int(env.config.get("broker.heartbeat.interval.ms", 500))
+        self._heartbeat_ms = int(BROKER_HEARTBEAT_INTERVAL.read(env.config))
         self._incarnation = uuid.UUID(bytes=env.random.randbytes(16), version=4)
         self._phase = env.random.random() if env.config.get(RANDOM_PHASE.name) else 1.0
         """The share of an interval after which the first heartbeat in service follows."""

@@ -31,6 +31,13 @@ from ..requests.forwarding import (
     INCREMENTAL_ALTER_CONFIGS,
     VERSIONS,
 )
+from ..settings import (
+    BROKER_SESSION_TIMEOUT,
+    QUORUM_APPEND_ENTRIES,
+    QUORUM_ELECTION_TIMEOUT,
+    QUORUM_FETCH_TIMEOUT,
+    QUORUM_SNAPSHOT_ENTRIES,
+)
 from ..timeouts import RANDOM_PHASE
 from .alter_partition import AlterPartition
 from .client_quotas import ClientQuotas
@@ -58,14 +65,14 @@ class Controller:
 
     def __init__(self, env: NodeEnvironment) -> None:
         config = env.config
-        election_ms = int(config.get("controller.quorum.election.timeout.ms", 1000))
+        election_ms = int(QUORUM_ELECTION_TIMEOUT.read(config))
         rules = ElectionRules(config, env.bugs)
         self.env = env
         self.log = MetadataLog(env)
         self._heartbeats = Heartbeats(
             self.log,
             rules,
-            session_timeout_ms=int(config.get("broker.session.timeout.ms", 3000)),
+            session_timeout_ms=int(BROKER_SESSION_TIMEOUT.read(config)),
             check_phase=env.random.random() if config.get(RANDOM_PHASE.name) else None,
         )
         self._registration = Registration(self.log, rules, self._heartbeats)
@@ -85,9 +92,9 @@ class Controller:
                 voters=tuple(n.id for n in env.topology.with_role("controller")),
                 election_timeout_ms=election_ms,
                 heartbeat_ms=election_ms / 4,
-                check_quorum_ms=int(config.get("controller.quorum.fetch.timeout.ms", 2000)),
-                entries_per_append=int(config.get("controller.quorum.append.max.entries", 64)),
-                entries_per_snapshot=int(config.get("controller.quorum.snapshot.entries", 1000)),
+                check_quorum_ms=int(QUORUM_FETCH_TIMEOUT.read(config)),
+                entries_per_append=int(QUORUM_APPEND_ENTRIES.read(config)),
+                entries_per_snapshot=int(QUORUM_SNAPSHOT_ENTRIES.read(config)),
                 bugs=env.bugs - list_active(config),
             ),
             self.log,

@@ -28,6 +28,7 @@ from ..control_plane.metadata import NO_LEADER, MetadataImage, PartitionState, R
 from ..control_plane.replica_logs import LogEnd, ReplicaLog, ReplicaLogs, ReplicaLogsReply
 from ..interfaces import KafkaError
 from ..observation.events import RecoveryDecided
+from ..settings import UNCLEAN_RECOVERY_TIMEOUT
 from .elections import ElectionRules, unclean_leader_change
 from .events import get_broker_name
 from .metadata_log import MetadataLog
@@ -94,7 +95,7 @@ class Recovery:
     def __init__(self, log: MetadataLog, rules: ElectionRules) -> None:
         self._log = log
         self._rules = rules
-        self._timeout_s = int(rules.config.get("unclean.recovery.timeout.ms", 5000)) / 1000
+        self._timeout_s = int(UNCLEAN_RECOVERY_TIMEOUT.read(rules.config)) / 1000
         self._reports: dict[tuple[bytes, int], dict[int, _LogReport]] = {}
         self._since: dict[tuple[bytes, int, int], float] = {}
 

@@ -14,6 +14,7 @@ from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionChange, PartitionState, Record, Topic, TopicState
 from ..control_plane.topic_config import check_topic_config, is_legal_topic_name
 from ..interfaces import KafkaError, RequestContext
+from ..settings import NUM_PARTITIONS, REPLICATION_FACTOR
 from .metadata_log import MetadataLog
 
 _BY_DEFAULT = -1
@@ -63,9 +64,9 @@ class Topics:
             )
         count, factor = int(wanted.num_partitions), int(wanted.replication_factor)
         if count == _BY_DEFAULT:
-            count = int(config.get("num.partitions", 1))
+            count = int(NUM_PARTITIONS.read(config))
         if factor == _BY_DEFAULT:
-            factor = int(config.get("replication.factor", 3))
+            factor = int(REPLICATION_FACTOR.read(config))
         if count <= 0:
             raise KafkaError(ErrorCode.invalid_partitions, f"{count} partitions")
         return _build_initial_partition_states(

@@ -27,6 +27,7 @@ from ..interfaces import AppendResult, Broker, KafkaError, LeaderPartition
 from ..log.batch import NO_PRODUCER_ID, NO_SEQUENCE, build_batch
 from ..log.records import encode_record
 from ..observation.events import CoordinatorLoaded, CoordinatorUnloaded, FlawActed, InternalError
+from ..settings import OFFSETS_COMMIT_TIMEOUT
 
 log = logging.getLogger(__name__)
 
@@ -130,7 +131,7 @@ class CoordinatorLog(Generic[S]):
         self._machine = machine
         self._shards: dict[int, Shard[S]] = {}
         config = broker.env.config
-        self._timeout_ms = int(config.get("offsets.commit.timeout.ms", 5000))
+        self._timeout_ms = int(OFFSETS_COMMIT_TIMEOUT.read(config))
 
     def start(self) -> None:
         self._broker.replicas.on_leadership(self.topic, self._on_leadership_gained, self._on_leadership_lost)

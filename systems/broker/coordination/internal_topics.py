@@ -8,6 +8,7 @@ from kio.schema.errors import ErrorCode
 
 from ...clients.kafka.wire import messages
 from ..interfaces import Broker, KafkaError
+from ..settings import REPLICATION_FACTOR
 from .coordinator_log import OFFSETS, TRANSACTIONS
 
 CREATE_TOPICS = 19
@@ -55,7 +56,7 @@ class InternalTopics:
                     "name": topic,
                     "num_partitions": int(config.get(_PARTITIONS_KEY[topic], _PARTITIONS_DEFAULT)),
                     "replication_factor": int(
-                        config.get(_REPLICAS_KEY[topic]) or config.get("replication.factor", 3)
+                        config.get(_REPLICAS_KEY[topic]) or REPLICATION_FACTOR.read(config)
                     ),
                     "assignments": (),
                     "configs": configs,

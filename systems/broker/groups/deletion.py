@@ -15,6 +15,7 @@ from ..control_plane.metadata import MetadataImage
 from ..coordination.coordinator_log import CoordinatorLog
 from ..interfaces import Broker, Handler, KafkaError, RequestContext
 from ..observation.events import FlawActed, GroupOffsetsExpired
+from ..settings import OFFSETS_CHECK_INTERVAL, OFFSETS_RETENTION
 from . import codec
 from .consumer_protocol.state import ConsumerGroup
 from .expiry import MS_PER_MINUTE, find_expired_offsets, is_group_subscribed_to_topic
@@ -25,19 +26,16 @@ from .state import Group, State
 DELETE_GROUPS = 42
 OFFSET_DELETE = 47
 
-_RETENTION_MINUTES = 10_080.0
-_CHECK_MS = 600_000
-
 
 class GroupDeletion:
     def __init__(self, broker: Broker, log: CoordinatorLog[Groups]) -> None:
         self._broker = broker
         self._log = log
         config = broker.env.config
-        minutes = float(config.get("offsets.retention.minutes", _RETENTION_MINUTES))
+        minutes = float(OFFSETS_RETENTION.read(config))
         self._retention_ms = minutes * MS_PER_MINUTE
         self._from_commit = config.get("offsets.retention.start") == "commit"
-        self._check_s = int(config.get("offsets.retention.check.interval.ms", _CHECK_MS)) / 1000
+        self._check_s = int(OFFSETS_CHECK_INTERVAL.read(config)) / 1000
         self._task: asyncio.Task[None] | None = None
         self._purges: dict[asyncio.Task[None], None] = {}
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 from ..control_plane.metadata import MetadataImage, QuotaEntity
 from ..interfaces import Broker, RequestContext
 from ..observation.events import ClientThrottled
-from ..settings import MAX_LONG
+from ..settings import MAX_LONG, QUOTA_WINDOW_SIZE, QUOTA_WINDOWS
 from .entities import (
     CONSUMER_BYTE_RATE,
     PRODUCER_BYTE_RATE,
@@ -49,8 +49,8 @@ class Quotas:
         self._broker = broker
         config = broker.env.config
         self._replicas = frozenset(node.name for node in broker.env.topology.with_role("broker"))
-        self._windows = int(config.get("quota.window.num", 11))
-        self._window_s = float(config.get("quota.window.size.seconds", 1))
+        self._windows = int(QUOTA_WINDOWS.read(config))
+        self._window_s = float(QUOTA_WINDOW_SIZE.read(config))
         self._otherwise = {key: _parse_quota_limit(config.get(name)) for key, name in _DEFAULTS.items()}
         self._limited_by_default = any(limit is not None for limit in self._otherwise.values())
         self._quotas: Mapping[QuotaEntity, Mapping[str, float]] = {}

@@ -14,6 +14,14 @@ from ...clients.kafka.wire import messages
 from ..interfaces import Broker
 from ..log.batch import CorruptBatch
 from ..requests import fetch_encoding
+from ..settings import (
+    REPLICA_FETCH_BACKOFF,
+    REPLICA_FETCH_MAX_BYTES,
+    REPLICA_FETCH_MIN_BYTES,
+    REPLICA_FETCH_RESPONSE_BYTES,
+    REPLICA_FETCH_WAIT,
+    REPLICA_SOCKET_TIMEOUT,
+)
 from .fetch_decoding import FollowerFetchResponse, Key, PartitionResponse
 from .follower import FetchPosition, Follower
 
@@ -342,12 +350,12 @@ class ReplicaFetchers:
 
 
 def read_fetch_limits_from_config(config: Any) -> FetchLimits:
-    wait_max_ms = int(config.get("replica.fetch.wait.max.ms", 500))
+    wait_max_ms = int(REPLICA_FETCH_WAIT.read(config))
     return FetchLimits(
         wait_max_ms=wait_max_ms,
-        min_bytes=int(config.get("replica.fetch.min.bytes", 1)),
-        max_bytes=int(config.get("replica.fetch.max.bytes", 1 << 20)),
-        response_max_bytes=int(config.get("replica.fetch.response.max.bytes", 10 << 20)),
-        backoff_s=int(config.get("replica.fetch.backoff.ms", 100)) / 1000,
-        timeout_ms=wait_max_ms + int(config.get("replica.socket.timeout.ms", 2000)),
+        min_bytes=int(REPLICA_FETCH_MIN_BYTES.read(config)),
+        max_bytes=int(REPLICA_FETCH_MAX_BYTES.read(config)),
+        response_max_bytes=int(REPLICA_FETCH_RESPONSE_BYTES.read(config)),
+        backoff_s=int(REPLICA_FETCH_BACKOFF.read(config)) / 1000,
+        timeout_ms=wait_max_ms + int(REPLICA_SOCKET_TIMEOUT.read(config)),
     )

@@ -21,6 +21,7 @@ from ..log.batch import CorruptBatch
 from ..log.compression import BadCompression
 from ..log.records import BadRecords
 from ..observation.events import CompactionFailed, FlawActed
+from ..settings import CLEANER_BACKOFF, PRODUCER_ID_EXPIRATION, REPLICA_LAG_TIME, RETENTION_CHECK_INTERVAL
 from .alter_partition import IsrProposals
 from .in_sync import InSync
 from .leader import Leader
@@ -55,7 +56,7 @@ class ReplicaManager:
         self._checkpoint = self._read_high_watermark_checkpoint()
         self.caught_up = asyncio.Event()
         """Set once the local metadata includes this broker process's own registration."""
-        self._lag_time = int(broker.env.config.get("replica.lag.time.max.ms", 2000)) / 1000
+        self._lag_time = int(REPLICA_LAG_TIME.read(broker.env.config)) / 1000
 
     # ── PartitionHost ────────────────────────────────────────────────────────────────────────────────
 
@@ -215,8 +216,8 @@ class ReplicaManager:
         producers.
         """
         config = self.env.config
-        interval = int(config.get("log.retention.check.interval.ms", 1000)) / 1000
-        expiration_ms = int(config.get("producer.id.expiration.ms", 86_400_000))
+        interval = int(RETENTION_CHECK_INTERVAL.read(config)) / 1000
+        expiration_ms = int(PRODUCER_ID_EXPIRATION.read(config))
         while True:
             await asyncio.sleep(interval)
             for partition in self.list_partitions():
@@ -231,7 +232,7 @@ class ReplicaManager:
 
     async def run_compaction_loop(self) -> None:
         """Periodically compact the logs that need it, on both leaders and followers."""
-        interval = int(self.env.config.get("log.cleaner.backoff.ms", 1000)) / 1000
+        interval = int(CLEANER_BACKOFF.read(self.env.config)) / 1000
         while True:
             await asyncio.sleep(interval)
             for partition in self.list_partitions():

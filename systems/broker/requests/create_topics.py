@@ -9,6 +9,7 @@ from kio.schema.errors import ErrorCode
 
 from ...clients.kafka.wire import messages
 from ..interfaces import Broker, Handler, RequestContext, Service
+from ..settings import NUM_PARTITIONS, REPLICATION_FACTOR
 
 CREATE_TOPICS = 19
 FORWARDED_VERSION = 7
@@ -80,8 +81,8 @@ async def create_topic(broker: Broker, name: str) -> None:
         topics=[
             {
                 "name": name,
-                "num_partitions": int(broker.env.config.get("num.partitions", 1)),
-                "replication_factor": int(broker.env.config.get("replication.factor", 3)),
+                "num_partitions": int(NUM_PARTITIONS.read(broker.env.config)),
+                "replication_factor": int(REPLICATION_FACTOR.read(broker.env.config)),
                 "assignments": (),
                 "configs": (),
             }

@@ -12,6 +12,7 @@ from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionState, TopicState
 from ..coordination.coordinator_log import OFFSETS, TRANSACTIONS
 from ..interfaces import Broker, Handler, RequestContext, Service
+from ..settings import AUTO_CREATE_TOPICS
 from .create_topics import create_topic
 
 METADATA = 3
@@ -23,7 +24,7 @@ NO_AUTHORIZED_OPERATIONS = -2147483648
 class Metadata(Service):
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
-        self._auto_create = bool(broker.env.config.get("auto.create.topics.enable", False))
+        self._auto_create = bool(AUTO_CREATE_TOPICS.read(broker.env.config))
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {

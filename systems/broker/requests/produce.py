@@ -20,6 +20,7 @@ from ..protocol.server import CloseConnection, Throttled
 from ..quotas.throttling import Quotas
 from ..replication.leader import Leader
 from ..replication.replicas import ReplicaManager
+from ..settings import PARTITION_VERIFICATION
 from ..transactions.verification import verify_with_coordinator
 
 PRODUCE = 0
@@ -65,7 +66,7 @@ class Produce(Service):
         self._broker = broker
         self._replicas = replicas
         self._quotas = quotas
-        self._verifies = bool(broker.env.config.get("transaction.partition.verification.enable", True))
+        self._verifies = bool(PARTITION_VERIFICATION.read(broker.env.config))
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
         return {PRODUCE: (VERSIONS, self.on_produce)}

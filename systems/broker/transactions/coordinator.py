@@ -30,6 +30,7 @@ from ..coordination.coordinator_log import (
 from ..coordination.internal_topics import InternalTopics
 from ..interfaces import Broker, KafkaError
 from ..observation.events import ProducerFenced, TxnAborted, TxnReached, TxnState
+from ..settings import FIRST_PRODUCER_EPOCH, TRANSACTION_MAX_TIMEOUT
 from . import codec, state
 from .expiry import Deadlines
 from .markers import MarkerSender
@@ -38,7 +39,6 @@ from .state import PREPARED, Partition, State, Transaction
 from .violations import ViolationReporter
 
 _RETRY_S = 0.1
-_MAX_TIMEOUT_MS = 900_000
 _DEFINITE_ERRORS = frozenset(
     {
         ErrorCode.invalid_txn_state,
@@ -155,7 +155,7 @@ class TransactionCoordinator:
         """
         if transactional_id is None:
             return await self._producer_ids.allocate_id(), 0
-        longest_ms = int(self._broker.env.config.get("transaction.max.timeout.ms", _MAX_TIMEOUT_MS))
+        longest_ms = int(TRANSACTION_MAX_TIMEOUT.read(self._broker.env.config))
         if not transactional_id:
             raise KafkaError(ErrorCode.invalid_request, "an empty transactional id")
         if not 0 < timeout_ms <= longest_ms:
@@ -167,7 +167,7 @@ class TransactionCoordinator:
             txn = shard.state.by_id.get(transactional_id) or Transaction(
                 transactional_id=transactional_id,
                 producer_id=producer_id,
-                first_epoch=int(self._broker.env.config.get("producer.epoch.first", 0)),
+                first_epoch=int(FIRST_PRODUCER_EPOCH.read(self._broker.env.config)),
                 timeout_ms=timeout_ms,
             )
         if txn.state is State.ONGOING:

@@ -97,7 +97,7 @@ class KafkaProtocol(WireProtocol):
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         defaults = dict(request_faults.choose_request_defaults(given))
-        if limit := MAX_PARTITIONS.parse(given.get(MAX_PARTITIONS.name, 0)):
+        if limit := MAX_PARTITIONS.parse(MAX_PARTITIONS.read(given)):
             settings = (s for _, workload in registry.load_available("workloads") for s in workload.settings)
             defaults |= {s.name: min(s.default, limit) for s in settings if is_partition_count(s.name)}
         if ABORT_DELAY.name in given:

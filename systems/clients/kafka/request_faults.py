@@ -31,8 +31,8 @@ def choose_request_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def validate_request_types(config: Mapping[str, Any]) -> None:
     """Raise `UserError` for a type of request that the chosen senders do not send."""
-    sender = config.get(LATE_SENDER.name, LATE_SENDER.default)
-    for request in config.get(LATE_REQUEST.name, LATE_REQUEST.default).split(","):
+    sender = LATE_SENDER.read(config)
+    for request in LATE_REQUEST.read(config).split(","):
         if request not in (request_delay.ALL_REQUESTS, *REQUESTS_OF[sender]):
             what = f"{LATE_REQUEST.name} for {LATE_SENDER.name}={sender}"
             raise make_unknown_name_error(what, request, REQUESTS_OF[sender])

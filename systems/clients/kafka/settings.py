@@ -8,6 +8,9 @@ Settings that aiokafka lacks are emulated if they affect correctness: `retries`,
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
+from ....harness.api.config.log_settings import ISOLATION_LEVEL, TRANSACTION_TIMEOUT
 from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
 
 producer, consumer = Scope("producer"), Scope("consumer")
@@ -76,6 +79,14 @@ _PLAIN_IDEMPOTENT = Ignored(
 _DRIVER_DEFAULTS = ignored_with("driver.defaults", True)
 _DRIVER = Ignored("by a driver, which does not receive it", lambda usage: usage.has_driver)
 
+GROUP_PROTOCOL = consumer(
+    "group.protocol",
+    "classic",
+    "consumer group protocol: `classic`, or `consumer` (KIP-848), in which the coordinator assigns "
+    "partitions and the broker sets the timeouts (group.consumer.session.timeout.ms)",
+    choices=("classic", CONSUMER_PROTOCOL),
+    ignored=(_NO_MEMBERS,),
+)
 CLIENT_SETTINGS: tuple[Setting, ...] = (
     producer(
         "client",
@@ -184,13 +195,7 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         0,
         "offset added to the timestamps that producers put on records; faults can also skew client clocks",
     ),
-    producer(
-        "transaction.timeout.ms",
-        10_000,
-        "how long a transaction may stay open before the coordinator aborts it",
-        minimum=1,
-        ignored=(_NO_TRANSACTIONS,),
-    ),
+    replace(TRANSACTION_TIMEOUT, ignored=(_NO_TRANSACTIONS,)),
     producer(
         "transaction.add.partitions",
         "all",
@@ -199,13 +204,7 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         choices=("all", "first"),
         ignored=(_NO_TRANSACTIONS, _PLAIN, _DRIVER),
     ),
-    consumer(
-        "isolation.level",
-        "read_committed",
-        "whether a consumer sees records of open and aborted transactions",
-        choices=("read_committed", "read_uncommitted"),
-        ignored=(_DRIVER_DEFAULTS,),
-    ),
+    replace(ISOLATION_LEVEL, ignored=(_DRIVER_DEFAULTS,)),
     consumer(
         "auto.offset.reset",
         "earliest",
@@ -264,14 +263,7 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
             ),
         ),
     ),
-    consumer(
-        "group.protocol",
-        "classic",
-        "consumer group protocol: `classic`, or `consumer` (KIP-848), in which the coordinator assigns "
-        "partitions and the broker sets the timeouts (group.consumer.session.timeout.ms)",
-        choices=("classic", CONSUMER_PROTOCOL),
-        ignored=(_NO_MEMBERS,),
-    ),
+    GROUP_PROTOCOL,
     consumer(
         "group.remote.assignor",
         "uniform",

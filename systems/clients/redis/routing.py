@@ -72,7 +72,7 @@ class DirectClient(Commands):
         self._password = config[PASSWORD.name]
         self._reads_anywhere = config["redis.reads"] == "any"
         self._trusts_redirects = config[TRUST_REDIRECTS.name]
-        self._wait = int(config.get(WAIT.name, 0))
+        self._wait = int(WAIT.read(config))
         self._own = client_host_number(host) + routing.skipped[host]
         self._failures = 0
         self._failed_at = 0.0

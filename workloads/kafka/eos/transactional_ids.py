@@ -45,6 +45,7 @@ class TransactionalIds:
         self._prefix = prefix
         self._fences = fences
         self._witnesses = Witnesses(test)
+        # A system without the setting has Kafka's default. The bundled broker's is smaller.
         self._log_partitions = int(test.config.get("transaction.state.log.num.partitions", 50))
         self._hold_ms = min(MAX_HOLD_MS, *(test.config.get(name, 10_000) / 5 for name in _TIMEOUTS))
         self._pipelines: defaultdict[int, _Pipeline] = defaultdict(_Pipeline)

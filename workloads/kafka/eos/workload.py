@@ -26,7 +26,8 @@ from typing import Any
 import msgspec
 
 from ....harness.api.capabilities import Log, TopicPartition
-from ....harness.api.config.log_settings import FINAL_SENTINEL
+from ....harness.api.config.log_settings import FINAL_SENTINEL, ISOLATION_LEVEL, TRANSACTION_TIMEOUT
+from ....harness.api.durations import FINAL_TIMEOUT
 from ....harness.api.errors import UserError
 from ....harness.api.expiry import Party
 from ....harness.api.features.variations import Variation
@@ -167,7 +168,7 @@ class Eos(ReadsLogBack):
     def client(self, test: Test, slot: int, process: int, host: str) -> Client:
         config = test.config
         log: Log = test.system.client("log", test.cluster, host, config)
-        isolation = str(config.get("isolation.level", "read_committed"))
+        isolation = str(ISOLATION_LEVEL.read(config))
         sender = Sender(log)
         instances = _PipelineRunner(log, test, process)
         tail = TailingConsumer(
@@ -216,7 +217,7 @@ class Eos(ReadsLogBack):
 
     def final_generator(self, test: Test) -> Generator:
         config = test.config
-        limit_ms = float(config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(config))
         inputs = [str(p) for p in _get_input_partitions(config)]
         drain = Drain(self._ownership, inputs, limit_ms=limit_ms * 0.4)
         everything = ReadBack(
@@ -281,14 +282,14 @@ class _PipelineRunner:
 
 
 def _read_abort_crash_stall_settings(config: Mapping[str, Any]) -> Hazards:
-    timeout_ms = float(config.get("transaction.timeout.ms", 10_000))
+    timeout_ms = float(TRANSACTION_TIMEOUT.read(config))
     return Hazards(
         abort=float(config["eos.abort.probability"]),
         crash=float(config["eos.crash.probability"]),
         stall=float(config["eos.stall.probability"]),
         stall_ms=(0.2 * timeout_ms, 1.3 * timeout_ms),
-        hold_ms=float(config.get(HOLD.name, 0)),
-        hang_at_ms=float(config.get(HANG_AT.name, 0)),
+        hold_ms=float(HOLD.read(config)),
+        hang_at_ms=float(HANG_AT.read(config)),
     )
 
 

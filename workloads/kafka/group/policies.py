@@ -32,6 +32,13 @@ def _make_probability_setting(name: str, default: float, doc: str) -> Setting:
     return workload(name, default, doc, minimum=0, maximum=1, off=0)
 
 
+CONSUMERS = workload(
+    "group.consumers",
+    0,
+    "Number of clients that are members of the group; the others produce. 0 means three quarters",
+    minimum=0,
+    maximum=1_000,
+)
 SETTINGS: tuple[Setting, ...] = (
     workload(
         "group.policy",
@@ -61,13 +68,7 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=1,
         maximum=1_000,
     ),
-    workload(
-        "group.consumers",
-        0,
-        "Number of clients that are members of the group; the others produce. 0 means three quarters",
-        minimum=0,
-        maximum=1_000,
-    ),
+    CONSUMERS,
     workload(
         "group.grow.to",
         0,

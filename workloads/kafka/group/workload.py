@@ -29,9 +29,11 @@ from ....harness.api.config.log_settings import (
     BEYOND_END,
     CONTRACT_SETTINGS,
     FINAL_SENTINEL,
+    ISOLATION_LEVEL,
     PADDING,
     VARIED_FETCHES,
 )
+from ....harness.api.durations import FINAL_TIMEOUT
 from ....harness.api.errors import UserError
 from ....harness.api.expiry import Party
 from ....harness.api.generators import BySlot, Generator, Once, Phases, Rate
@@ -57,7 +59,7 @@ from ..operations.topics import create_topics
 from .effects import EffectsTopicReader as EffectsTopic
 from .effects import InMemoryEffects, TransactionalEffects
 from .member import Member
-from .policies import COMMIT_AFTER, EOS, FENCED, LOSSY_POLICIES, PROFILES, SETTINGS
+from .policies import COMMIT_AFTER, CONSUMERS, EOS, FENCED, LOSSY_POLICIES, PROFILES, SETTINGS
 from .turns import DrainGroup, EffectsReadBack, Hazards, Turns, get_turn_timeout_ms
 
 TOPIC = "events"
@@ -127,7 +129,7 @@ class Group(ReadsLogBack):
                 f"--concurrency {test.concurrency}: workload group needs at least 3 clients, "
                 "one producer and two group members"
             )
-        if (consumers := int(test.config.get("group.consumers", 0))) >= test.concurrency:
+        if (consumers := int(CONSUMERS.read(test.config))) >= test.concurrency:
             raise UserError(
                 f"group.consumers={consumers} leaves none of the {test.concurrency} clients to produce: "
                 f"use --clients {consumers + 1} or more"
@@ -180,7 +182,7 @@ class Group(ReadsLogBack):
         )
         reader = Reader(
             log,
-            str(config.get("isolation.level", "read_committed")),
+            str(ISOLATION_LEVEL.read(config)),
             high_watermark=False,
             sentinel=bool(config.get(FINAL_SENTINEL.name)),
             config=test.config,
@@ -217,7 +219,7 @@ class Group(ReadsLogBack):
         return Hazards.from_config(test.config, test.time_limit_ms)
 
     def final_generator(self, test: Test) -> Generator:
-        limit_ms = float(test.config.get("final.timeout.ms", 120_000))
+        limit_ms = float(FINAL_TIMEOUT.read(test.config))
         names = [str(p) for p in _list_partitions_of_events_topic(test.config)]
         once_more: dict[int, Generator] = {
             slot: WriteUntilSuccess(self._sends, limit_ms=limit_ms * 0.1)
@@ -256,5 +258,5 @@ def _is_partition_growth_enabled(config: Mapping[str, Any]) -> bool:
 
 
 def _get_producer_workers(concurrency: int, config: Mapping[str, Any]) -> range:
-    consumers = int(config.get("group.consumers", 0))
+    consumers = int(CONSUMERS.read(config))
     return range(max(1, concurrency - consumers if consumers else concurrency // 4))

@@ -13,6 +13,7 @@ from typing import Any
 
 from ....harness.api.config.grace_periods import SLACK_MS, GracePeriods
 from ....harness.api.config.log_settings import FINAL_PROGRESS
+from ....harness.api.durations import FINAL_TIMEOUT
 from ....harness.api.generators import Context, Generator, Phases, Wait
 from ....harness.api.workload import Completion, Invocation
 from .draining import RETRY_MS, BacklogDrain
@@ -28,7 +29,7 @@ def add_catch_up(read_back: ReadBack, tails: Tails, config: Mapping[str, Any]) -
     if not config.get(FINAL_PROGRESS.name):
         return read_back
     wanted_ms = GracePeriods(config).consumer_ms + SLACK_MS
-    limit_ms = min(wanted_ms, 0.9 * float(config.get("final.timeout.ms", 120_000)))
+    limit_ms = min(wanted_ms, 0.9 * float(FINAL_TIMEOUT.read(config)))
     return Phases(read_back, _CatchUp(read_back, tails, limit_ms))
 
 

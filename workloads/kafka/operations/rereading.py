@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ....harness.api.durations import FINAL_TIMEOUT
 from ....harness.api.generators import Generator
 from ....harness.api.workload import Test, Workload
 from .final_read import ReadBack, get_stable_limit_ms
@@ -14,6 +15,6 @@ class ReadsLogBack(Workload):
         config = test.config
         return ReadBack(
             self.subjects(config)["leader"],
-            limit_ms=float(config.get("final.timeout.ms", 120_000)) * 0.9,
+            limit_ms=float(FINAL_TIMEOUT.read(config)) * 0.9,
             stable_limit_ms=get_stable_limit_ms(config),
         )

@@ -17,6 +17,7 @@ from ....clients.kafka.wire import messages
 from ...coordination.coordinator_log import CoordinatorLog
 from ...interfaces import Broker, Handler, KafkaError, RequestContext
 from ...observation.events import GroupGeneration, GroupMemberExpired, GroupMemberReconciled
+from ...settings import GROUP_ASSIGNORS, GROUP_MAX_SIZE
 from .. import codec
 from ..shard import Groups, GroupShard
 from ..state import State
@@ -34,9 +35,9 @@ from .timers import ExpiryCheck, MemberTimers
 CONSUMER_GROUP_HEARTBEAT = 68
 CONSUMER_GROUP_DESCRIBE = 69
 
+# Kafka's defaults. The declared ones are shorter.
 _HEARTBEAT_MS = 5_000
 _SESSION_MS = 45_000
-_MAX_MEMBERS = 2_147_483_647
 
 Decide = Callable[[ConsumerGroup], ConsumerGroup]
 
@@ -46,10 +47,10 @@ class ConsumerProtocol:
         self._broker = broker
         self._log = log
         config = broker.env.config
-        names = str(config.get("group.consumer.assignors", "uniform,range")).split(",")
+        names = str(GROUP_ASSIGNORS.read(config)).split(",")
         self._rules = GroupConfig(
             assignors=tuple(name.strip() for name in names),
-            most_members=int(config.get("group.consumer.max.size", _MAX_MEMBERS)),
+            most_members=int(GROUP_MAX_SIZE.read(config)),
             hurries="assign-before-revoke-ack" in broker.env.bugs,
         )
         self._heartbeat_ms = int(config.get("group.consumer.heartbeat.interval.ms", _HEARTBEAT_MS))

@@ -67,7 +67,7 @@ class Suite:
         self._log = log
         self._brokers = brokers
         self._config = config
-        self._delay_s = config.get(VISIBILITY_DELAY.name, 0) / 1000
+        self._delay_s = VISIBILITY_DELAY.read(config) / 1000
         self._numbers = itertools.count(1)
         self._topic: Scratch | None = None
         self._applied: list[Check] = []
