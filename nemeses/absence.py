@@ -127,8 +127,8 @@ class _Limits(NamedTuple):
 
 def _select_expiries(topology: Topology, config: Mapping[str, Any]) -> list[Expiry]:
     """Return the limits that the settings `absence.*` select. Raises `UserError` if there are none."""
-    party = config.get(PARTY.name, PARTY.default)
-    setting = config.get(SETTING.name, SETTING.default)
+    party = PARTY.read(config)
+    setting = SETTING.read(config)
     if config.get(WITHIN.name) and config.get(LENGTH.name):
         raise UserError(f"{WITHIN.name} and {LENGTH.name} both set the length of the absence: remove one")
     if not topology.expiries:

@@ -6,7 +6,7 @@ import random
 from collections.abc import Mapping
 from typing import Any
 
-from ..harness.api.durations import Range, get_failover_ms
+from ..harness.api.durations import RECOVERY_TIMEOUT, Range, get_failover_ms
 from ..harness.api.nemesis import Nemesis
 from ..harness.api.schedule import Fault, Schedule
 from ..harness.api.topology import Topology
@@ -31,7 +31,7 @@ class Bursts(Nemesis):
         kinds = self.needs.difference(topology.omitted_kinds)
         source = bursts.BurstSource(topology, config, kinds, rng, is_durable=topology.is_durable)
         failover_ms = get_failover_ms(config)
-        recovery_ms = config.get("recovery.timeout.ms", 60_000)
+        recovery_ms = RECOVERY_TIMEOUT.read(config)
 
         def draw() -> list[Fault]:
             return bursts.add_conditions(source.draw(), failover_ms, recovery_ms)

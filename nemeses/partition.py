@@ -64,7 +64,7 @@ class Partition(Nemesis):
         opening = draw_flapping_split(aim) if config.get(FLAPPING.name) and suits_flapping(aim) else []
 
         # If no standby takes over by itself, the run begins with the promotion of one.
-        if needs_promotion(aim) and config.get(FAILOVER.name, True):
+        if needs_promotion(aim) and FAILOVER.read(config):
             opening = draw_promotion_trial(aim, time_limit_ms)
             return wait_for_former_primary(_fill_run(aim, script, opening))
 

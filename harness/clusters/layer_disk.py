@@ -61,8 +61,8 @@ class LayerDisk(Disk):
             mount_point=self.data,
             backing=self._backing,
             log=self._home / LOG,
-            limit_mb=config.get(DISK_LOG_MB.name, DISK_LOG_MB.default),
-            ignored_fsyncs=config.get(DISK_IGNORED_FSYNCS.name, ""),
+            limit_mb=DISK_LOG_MB.read(config),
+            ignored_fsyncs=DISK_IGNORED_FSYNCS.read(config),
             name=f"chaos.{self._run}",
         )
         if self._any_user:

@@ -296,7 +296,7 @@ class RealCluster(Generic[Node]):
         """
         try:
             await self._create_nodes_and_links()
-            if not self._config.get(DISK_FLUSH_SETUP.name, True):
+            if not DISK_FLUSH_SETUP.read(self._config):
                 # The empty data directories are the work of chaos, so they must not be lost.
                 await self._flush_images()
             self._network.register_nodes(self._nodes)
@@ -536,7 +536,7 @@ class RealCluster(Generic[Node]):
 
     async def flush_disks(self) -> None:
         self._set_up_ns = time.time_ns()
-        if self._config.get(DISK_FLUSH_SETUP.name, True):
+        if DISK_FLUSH_SETUP.read(self._config):
             await self._flush_images()
 
     async def _flush_images(self) -> None:

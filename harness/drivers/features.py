@@ -34,7 +34,7 @@ def detect_features(
     """Return the features of the driver's store with these `settings`."""
     if "batches" in declaration.capabilities or "key-value" not in declaration.capabilities:
         return StoreFeatures(actions=declaration.actions)
-    timeout_ms = config.get(START_TIMEOUT.name, START_TIMEOUT.default)
+    timeout_ms = START_TIMEOUT.read(config)
     return _detect(
         command,
         capabilities=declaration.capabilities,

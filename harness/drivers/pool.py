@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, NoReturn, Protocol
 
 from ..api.capabilities import DefiniteFailure
+from ..api.durations import OP_TIMEOUT
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.settings import Scope
 from ..files.command_files import is_file
@@ -57,10 +58,10 @@ class Pool:
 
     def __init__(self, command: str, config: Mapping[str, Any]) -> None:
         self.command = command
-        self.start_timeout_s = int(config.get(START_TIMEOUT.name, START_TIMEOUT.default)) / 1000
+        self.start_timeout_s = int(START_TIMEOUT.read(config)) / 1000
         self.error: UserError | None = None
         self.answered: set[type[Request]] = set()
-        self.hang_s = 0.9 * int(config.get("op.timeout.ms", 10_000)) / 1000
+        self.hang_s = 0.9 * int(OP_TIMEOUT.read(config)) / 1000
         self._hung: dict[type[Request], str] = {}
         self._crashes: list[str] = []
         self._timeouts: list[str] = []
@@ -314,7 +315,7 @@ class Session:
 def read_declaration(command: str, settings: Mapping[str, Any]) -> Declaration:
     """Run a driver to learn what it supports. Raises `UserError` if it does not work."""
     check_command(command)
-    timeout_ms = START_TIMEOUT.parse(settings.get(START_TIMEOUT.name, START_TIMEOUT.default))
+    timeout_ms = START_TIMEOUT.parse(START_TIMEOUT.read(settings))
     version = tuple(path.stat().st_mtime_ns for path in map(Path, split_command(command)) if is_file(path))
     return _read_declaration(command, int(timeout_ms), version)
 

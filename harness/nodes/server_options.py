@@ -51,7 +51,7 @@ def parse_environment(config: Mapping[str, Any]) -> dict[str, str]:
 
 
 def parse_allowed_networks(config: Mapping[str, Any]) -> list[ipaddress.IPv4Network]:
-    words = str(config.get(ALLOW.name, "")).replace(",", " ").split()
+    words = str(ALLOW.read(config)).replace(",", " ").split()
     try:
         return [ipaddress.IPv4Network(word, strict=False) for word in words]
     except ValueError as error:

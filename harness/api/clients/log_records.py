@@ -47,9 +47,9 @@ def draw_fetch_limit(rng: random.Random, full_bytes: int) -> int:
 
 def adapt_producer(producer: Producer, config: Mapping[str, Any], *, is_transactional: bool) -> Producer:
     """Return a producer that applies the settings `record.padding.bytes` and `exact.offsets`."""
-    exact = config.get(EXACT_OFFSETS.name, "all")
+    exact = EXACT_OFFSETS.read(config)
     is_exact = exact == "all" or (exact == "non-transactional" and not is_transactional)
-    padding_bytes = config.get(PADDING.name, 0)
+    padding_bytes = PADDING.read(config)
     if is_exact and not padding_bytes:
         return producer
     return cast(Producer, _AdaptedProducer(producer, padding_bytes, is_exact=is_exact))

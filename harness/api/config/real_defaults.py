@@ -28,8 +28,8 @@ OPTION = f"--set {DEFAULTS.name}={REAL}"
 
 
 def has_real_defaults(given: Mapping[str, Any]) -> bool:
-    return DEFAULTS.parse(given.get(DEFAULTS.name, DEFAULTS.default)) == REAL
+    return DEFAULTS.parse(DEFAULTS.read(given)) == REAL
 
 
 def has_extended_defaults(given: Mapping[str, Any]) -> bool:
-    return has_real_defaults(given) and bool(EXTENDED.parse(given.get(EXTENDED.name, EXTENDED.default)))
+    return has_real_defaults(given) and bool(EXTENDED.parse(EXTENDED.read(given)))

@@ -85,7 +85,7 @@ def propose_single_episodes(case: Case) -> Iterator[Spec]:
 def _propose_groups(case: Case, groups: Sequence[Sequence[Fault]]) -> Iterator[Spec]:
     """Yield a short run for each group that has some, but not all, of the faults."""
     # The times of a schedule exclude its waits.
-    overtime_ms = max(case.spec.time_limit_ms, int(case.spec.settings.get(OVERTIME.name, 0)))
+    overtime_ms = max(case.spec.time_limit_ms, int(OVERTIME.read(case.spec.settings)))
     for group in (each for each in groups if 0 < len(each) < len(_get_scheduled_faults(case))):
         waits = {OVERTIME.name: overtime_ms} if any(f.conditions for f in group) else {}
         for spec in _propose_only_faults(case, group):

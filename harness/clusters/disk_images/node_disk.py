@@ -53,10 +53,8 @@ class ImageDisk(Disk):
 
     async def create(self, config: Mapping[str, Any]) -> None:
         """Create and mount the image. Raises `UserError` on failure."""
-        self.image.durability = config.get(DISK_IMAGE_MOUNT.name, DISK_IMAGE_MOUNT.default)
-        await self._run_in_thread(
-            lambda: self.image.create(int(config.get(DISK_IMAGE_MB.name, DISK_IMAGE_MB.default)))
-        )
+        self.image.durability = DISK_IMAGE_MOUNT.read(config)
+        await self._run_in_thread(lambda: self.image.create(int(DISK_IMAGE_MB.read(config))))
         self._create_data_directory()
 
     def _create_data_directory(self) -> None:

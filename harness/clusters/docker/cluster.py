@@ -92,7 +92,7 @@ class DockerCluster(RealCluster[DockerNode]):
     async def _create_nodes_and_links(self) -> None:
         self._watchdog.set_undo_module(self.run_id, kill_paused.__name__, self.run_id)
         prefix = f"chaos-{get_short_run_id(self.run_id)}"
-        await asyncio.to_thread(self._copies.validate, self._config.get(COPY_LIMIT.name, COPY_LIMIT.default))
+        await asyncio.to_thread(self._copies.validate, COPY_LIMIT.read(self._config))
         await asyncio.to_thread(
             self._copies.create_shared_volumes, self._client, self._image, prefix, {LABEL: self.run_id}
         )

@@ -76,7 +76,7 @@ class LocalBackend(Backend):
         if not raise_open_file_limit():
             raise UserError(f"the limit on open files is too low for a local cluster: {RAISE_HARD_LIMIT}")
         if system.needs_own_networks(topology) and not uses_network_namespaces(system, config):
-            refused = not config.get(NAMESPACES.name, NAMESPACES.default)
+            refused = not NAMESPACES.read(config)
             remedy = (
                 f"remove --set {NAMESPACES.name}=false"
                 if refused

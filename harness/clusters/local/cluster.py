@@ -43,9 +43,7 @@ def uses_network_namespaces(system: System, config: Mapping[str, Any]) -> bool:
     given.
     """
     given = system.programs is not None or system.one_address
-    return (
-        given and is_linux() and config.get(NAMESPACES.name, NAMESPACES.default) and can_create_namespaces()
-    )
+    return given and is_linux() and NAMESPACES.read(config) and can_create_namespaces()
 
 
 class LocalCluster(RealCluster[NodeHandle]):

@@ -20,7 +20,7 @@ _WHOLE: Final = re.compile(r"-?(?:0|[1-9]\d*)", re.ASCII)
 
 def compares_strictly(context: CheckContext) -> bool:
     """Return True if the check is configured to treat the number 4 and the string "4" as different values."""
-    return bool(STRICT_TYPES.parse(context.config.get(STRICT_TYPES.name, False)))
+    return bool(STRICT_TYPES.parse(STRICT_TYPES.read(context.config)))
 
 
 class NumberCoercer:

@@ -186,7 +186,7 @@ def _find_main_end_ns(spec: Spec, recording: Recording) -> int:
     faults = spec.schedule.faults if spec.schedule else ()
     delays_ms = sum(condition.delay_ms for fault in faults for condition in fault.conditions)
     waited_ms = sum(wait.seconds for wait in recording.waits) * 1000 + delays_ms
-    overtime_ms = min(waited_ms, spec.config.get(OVERTIME.name, 0))
+    overtime_ms = min(waited_ms, OVERTIME.read(spec.config))
     deadline_ns = (recording.phases.main_ns or 0) + int((spec.time_limit_ms + overtime_ms) * 1_000_000)
     return min(recording.phases.main_end_ns or 0, deadline_ns)
 

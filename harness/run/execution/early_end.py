@@ -59,7 +59,7 @@ class EarlyEnd:
         self._workers = group.workers
         self._folder = folder
         self._ends_early = ends_early if wait_ms and folder and not run.simulated else None
-        self._wait_s = (wait_ms + config.get(VISIBILITY_DELAY.name, 0)) / 1000
+        self._wait_s = (wait_ms + VISIBILITY_DELAY.read(config)) / 1000
         self._proof: Anomaly | None = None
         self._advanced_ns = 0
         self._counted_ops = 0

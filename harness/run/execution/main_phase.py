@@ -26,7 +26,7 @@ class MainPhase:
         self._is_ticked = isinstance(injector, ticks.TickedInjector)
         self._has_only_scenarios = all(fault.scenario for fault in run.plan.schedule.faults)
         self._max_events = high_load.get_max_history_events(run.plan.spec)
-        self._overtime_ns = group.test.config.get(overtime.OVERTIME.name, 0) * 1_000_000
+        self._overtime_ns = overtime.OVERTIME.read(group.test.config) * 1_000_000
         self._deadline_ns = 0
         self.pacer: RunPacer | None = None
         injector.site.workers = dict(zip(run.plan.topology.clients, group.workers, strict=True))

@@ -46,7 +46,7 @@ def doubt_failed_recoveries(recording: Recording) -> None:
 async def _watch(run: RunContext, injector: Injector) -> None:
     """Run `recover` if no node serves once `recover.after.ms` has passed since the last fault."""
     cluster = run.cluster
-    wait_ms = run.plan.spec.config.get(RECOVER_AFTER.name, RECOVER_AFTER.default)
+    wait_ms = RECOVER_AFTER.read(run.plan.spec.config)
     started_faults = 0
     due_ns: int | None = None
     while True:

@@ -82,7 +82,7 @@ async def find_stall(
     Once that time has passed, each further client gets only `retry_s`, if that is given and shorter.
     """
     cluster, host = test.cluster, test.topology.clients[0]
-    hidden_s = test.config.get(VISIBILITY_DELAY.name, 0) / 1000
+    hidden_s = VISIBILITY_DELAY.read(test.config) / 1000
     late_s = min(timeout_s, retry_s or timeout_s) + hidden_s
     timeout_s += hidden_s
 

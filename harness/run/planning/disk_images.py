@@ -105,7 +105,7 @@ def describe_unflushed_setup(
 ) -> Iterator[str]:
     """Yield a note if anomalies followed a power loss that could drop the files of a first start."""
     has_lost_power = any(op.f == "power" for op in history.injected_faults)
-    if anomalies and has_lost_power and not config.get(DISK_FLUSH_SETUP.name, True):
+    if anomalies and has_lost_power and not DISK_FLUSH_SETUP.read(config):
         yield (
             "the servers' first start was not flushed: to see whether only a new installation is affected, "
             f"repeat the run with --set {DISK_FLUSH_SETUP.name}=true"
@@ -118,11 +118,7 @@ def describe_strict_power_loss(
     """Yield a note if anomalies followed a power loss that ext4's default mount options might have
     survived.
     """
-    if (
-        not anomalies
-        or not config.get(DISK_IMAGE.name)
-        or config.get(DISK_IMAGE_MOUNT.name, "strict") != "strict"
-    ):
+    if not anomalies or not config.get(DISK_IMAGE.name) or DISK_IMAGE_MOUNT.read(config) != "strict":
         return
 
     faults = (op.value for op in history if op.process == NEMESIS and op.f == "power")

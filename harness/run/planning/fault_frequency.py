@@ -44,7 +44,7 @@ def schedule_at_frequency(
     """Generate the schedule of one nemesis at the frequency that `config` requests. The frequency does not
     apply to scenarios, which follow each other as fast as the application recovers.
     """
-    frequency = config.get(SETTING.name, SETTING.default)
+    frequency = SETTING.read(config)
     if math.isnan(frequency):
         raise UserError(f"{SETTING.name}=nan: expected a number from {SETTING.minimum} to {SETTING.maximum}")
 

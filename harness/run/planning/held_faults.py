@@ -68,7 +68,7 @@ def _choose_held_faults(
     held = [fault for fault in at_servers if _get_duration_ms(fault) > get_failover_ms(config)]
     held += sorted(at_leader, key=_get_duration_ms)[-1:]
 
-    has_trial = config.get(FAILOVER_TRIAL.name) == "wait" and config.get(FAILOVER.name, True)
+    has_trial = config.get(FAILOVER_TRIAL.name) == "wait" and FAILOVER.read(config)
     candidates = [fault for fault in at_leader if BEFORE_CRASH not in fault.params]
     if has_trial and candidates:
         return [*held, candidates[0]], candidates[0]

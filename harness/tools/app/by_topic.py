@@ -10,13 +10,14 @@ import msgspec
 from ...api.errors import UserError
 from .comparison import LOST, TORN, Expectations, Input, InputAnomaly, Output, check_delivery_guarantee
 from .endpoints import get_output_topics
+from .settings import EACH
 
 
 def parse_expected_outputs_per_input(config: Mapping[str, Any]) -> tuple[int, ...]:
     """Parse `--each` into one count, or one count per output topic. Raises `UserError` if the value is
     invalid.
     """
-    given = str(config.get("app.each", "")) or "1"
+    given = str(EACH.read(config)) or "1"
     numbers = given.split("+")
     if not all(number.strip().isdecimal() for number in numbers):
         raise UserError(

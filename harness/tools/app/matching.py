@@ -24,6 +24,7 @@ from .documents import (
     split_windowed_key,
 )
 from .input_ids import find_input_ids_in_text, format_input_id, normalize_input_id
+from .settings import MATCH
 
 
 class OutputRecord(msgspec.Struct, frozen=True):
@@ -118,7 +119,7 @@ def build_sum_or_count_extractor(
         return None
     if len(asked) > 1:
         raise UserError("--sum and --count cannot be combined: pass only one of them")
-    if is_range_expression(str(config.get("app.match", ""))):
+    if is_range_expression(str(MATCH.read(config))):
         raise UserError(
             f"--match {config['app.match']}: with --{asked[0][0]} the expression must select a single field, "
             "which holds the key of the total"

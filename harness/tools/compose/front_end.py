@@ -36,7 +36,7 @@ class ComposeFrontEnd(FrontEnd):
         return Resolution(msgspec.structs.replace(test, seeds=request.seeds))
 
     def get_program(self, settings: Mapping[str, Any]) -> str:
-        return Path(str(settings.get(own.DIRECTORY.name, ""))).name
+        return Path(str(own.DIRECTORY.read(settings))).name
 
     def to_command(self, spec: Spec) -> None:
         return None
@@ -44,9 +44,9 @@ class ComposeFrontEnd(FrontEnd):
     def describe_code(self, settings: Mapping[str, Any]) -> list[str]:
         if not settings.get(own.NODES.name):
             return []
-        arguments = settings.get(own.ARGUMENTS.name, "")
+        arguments = own.ARGUMENTS.read(settings)
         found = [f"the Compose project `{arguments}` in {settings.get(own.DIRECTORY.name) or '.'}"]
-        if settings.get(own.VARIABLES.name, "{}") != "{}":
+        if own.VARIABLES.read(settings) != "{}":
             found[0] += f" with the variables {settings[own.VARIABLES.name]}"
             found += _describe_overridden(settings)
         if image := settings.get(own.HELPER_IMAGE.name):
@@ -57,7 +57,7 @@ class ComposeFrontEnd(FrontEnd):
             found += [
                 f"the command {shlex.quote(each)}" for each in own.split_scripts(settings.get(name, ""))
             ]
-        if str(model := settings.get(own.MODEL.name, "")).lower().endswith(".py"):
+        if str(model := own.MODEL.read(settings)).lower().endswith(".py"):
             found.append(f"the Python file {model}")
         return found
 
@@ -73,5 +73,5 @@ def _describe_overridden(settings: Mapping[str, Any]) -> list[str]:
     return [
         f"the project with the stored value of {name}, NOT the one in your environment "
         "(to try that, run `chaos compose --only SCENARIO`)"
-        for name in list_overridden(recorded, str(settings.get(own.VARIABLES_ID.name, "")))
+        for name in list_overridden(recorded, str(own.VARIABLES_ID.read(settings)))
     ]

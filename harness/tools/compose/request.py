@@ -132,7 +132,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_
         for name in self.port_variables:
             if not (name.isascii() and name.isidentifier()):
                 raise UserError(f"--port-variable {name}: expected only the name of a variable, such as PORT")
-        given = parse_variables(str(self.settings.get(settings.VARIABLES.name, "{}")))
+        given = parse_variables(str(settings.VARIABLES.read(self.settings)))
         return Invocation(
             directory=directory.resolve(),
             files=self.files,

@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any
 
 from ....api.errors import UserError, find_user_line_in_traceback
+from ..settings import CONTRACT, SCHEMA
 from .model import Contract
 from .schemas import Schema, load_schema
 
@@ -29,12 +30,12 @@ class ContractFile:
 
     def __init__(self, config: Mapping[str, Any]) -> None:
         """Execute the contract file. Raises `UserError` if it is invalid."""
-        self.path = str(config.get("app.contract", ""))
+        self.path = str(CONTRACT.read(config))
         self._names = _execute_contract_file(self.path) if self.path else {}
         self.input_schema = self._load_schema("input_schema")
         self.key_schema = self._load_schema("key_schema")
         self.output_schema = self._load_schema("output_schema")
-        if schema := str(config.get("app.schema", "")):
+        if schema := str(SCHEMA.read(config)):
             if self.input_schema is not None:
                 raise UserError(f"--schema and input_schema in {self.path} are both set: remove one of them")
             self.input_schema = load_schema(schema, Path(), "--schema")

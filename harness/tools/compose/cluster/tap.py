@@ -87,8 +87,8 @@ class Tap:
         self.omitted: Counter[str] = Counter()
         """The `records` that the log has lost, and the `requests` of the points beyond `MAX_POINTS`."""
         self._command = helper.build_command(run, OPTIONS, LOADER)
-        self._is_enabled = config.get(settings.REQUESTS.name, True)
-        self._options = {"max_names": config.get(settings.REQUEST_NAMES.name, settings.REQUEST_NAMES.default)}
+        self._is_enabled = settings.REQUESTS.read(config)
+        self._options = {"max_names": settings.REQUEST_NAMES.read(config)}
         self._masks = settings.read_masks(config.get(settings.REQUEST_MASKS.name))
         self._now_ns = now_ns
         self._find_new_containers = find_new_containers

@@ -82,7 +82,7 @@ def draw_bursts(plan: Plan, repertoire: Repertoire, rng: random.Random) -> Itera
         kinds.discard("power")
     config = plan.spec.config
     # Unsynced files reach the disk by themselves within about 30 seconds.
-    opening = "" if config.get(DISK_FLUSH_SETUP.name, True) else "power"
+    opening = "" if DISK_FLUSH_SETUP.read(config) else "power"
     source = bursts.BurstSource(
         plan.topology, config, kinds, rng, is_durable=repertoire.is_durable, opening=opening
     )
