@@ -2,7 +2,7 @@
 
 aiokafka inspects the type of every field of every message. A generated function does that once, and packs
 adjacent fixed-size fields together. The results are identical. Messages that the generated code cannot
-handle, including invalid ones, fall back to aiokafka.
+handle fall back to aiokafka: invalid ones, and those with tagged fields or a compact length above one byte.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ from typing import Any, Final
 from aiokafka.protocol import types
 from aiokafka.protocol.struct import Struct
 
+from .flexible import TaggedFields
+
 _FIXED: Final = {
     types.Int8: "b",
     types.Int16: "h",
@@ -25,6 +27,9 @@ _FIXED: Final = {
     types.Float64: "d",
     types.Boolean: "?",
 }
+_LENGTH_CODES: Final = {types.String: "h", types.Bytes: "i", types.Array: "i"}
+_STRINGS: Final = (types.String, types.CompactString)
+_ARRAYS: Final = (types.Array, types.CompactArray)
 _init_plainly: Final = Struct.__init__
 _write_plainly: Final = Struct.encode
 _read_plainly: Final = Struct.decode.__func__
@@ -36,14 +41,19 @@ class _UnsupportedField(Exception):
     """
 
 
-def _get_schema_fields(schema: types.Schema) -> Sequence[Any]:
-    """Return the fields of a Kafka message schema. Raise `_UnsupportedField` if the schema has tagged
-    fields, which aiokafka 0.15 and later lists among the regular fields.
+def _has_tag_section(schema: types.Schema) -> bool:
+    """Return True if the schema ends with a section of tagged fields, as in aiokafka 0.15 and later. Raise
+    `_UnsupportedField` if it declares such fields.
     """
-    if getattr(schema, "tagged_fields_offset", -1) >= 0:
+    offset: int = getattr(schema, "tagged_fields_offset", -1)
+    if 0 <= offset < len(schema.fields):
         raise _UnsupportedField(schema)
-    fields: Sequence[Any] = schema.fields
-    return fields
+    return offset >= 0
+
+
+def _get_length_code(field: Any) -> str | None:
+    """Return the `struct` code of the length that precedes a field, or None if the length is compact."""
+    return _LENGTH_CODES.get(field if field is types.Bytes else type(field))
 
 
 class _FunctionBuilder:
@@ -84,11 +94,13 @@ class _FunctionBuilder:
 # reading
 
 
-def _generate_code_to_read_fields(made: _FunctionBuilder, depth: int, fields: Sequence[Any]) -> str:
-    """Generate the code that decodes the given message fields from the buffer `data` at the offset `at`.
+def _generate_code_to_read_fields(made: _FunctionBuilder, depth: int, schema: types.Schema) -> str:
+    """Generate the code that decodes the fields of a schema from the buffer `data` at the offset `at`.
     Return a Python expression for the tuple of decoded values.
     """
-    values = [_generate_code_to_read_field(made, depth, field) for field in fields]
+    values = [_generate_code_to_read_field(made, depth, field) for field in schema.fields]
+    if _has_tag_section(schema):
+        _generate_code_to_read_field(made, depth, TaggedFields)
     _generate_struct_unpack_call(made, depth)
     return f"({''.join(value + ', ' for value in values)})"
 
@@ -97,9 +109,13 @@ def _generate_code_to_read_field(made: _FunctionBuilder, depth: int, field: Any)
     value = made.new_variable_name()
     if isinstance(field, type) and field in _FIXED:
         made.run.append((value, _FIXED[field]))
-    elif type(field) is types.String or field is types.Bytes:
-        made.run.append((size := made.new_variable_name(), "h" if field is not types.Bytes else "i"))
+    elif field is TaggedFields:
+        made.run.append((count := made.new_variable_name(), "b"))
         _generate_struct_unpack_call(made, depth)
+        made.add_source_line(depth, f"if {count}: raise ValueError({count})")
+        made.add_source_line(depth, f"{value} = {{}}")
+    elif type(field) in _STRINGS or field is types.Bytes:
+        size = _generate_code_to_read_length(made, depth, field)
         made.add_source_line(depth, f"{value} = data[at:at + {size}] if {size} >= 0 else None")
         made.add_source_line(depth, f"if {size} > 0:")
         made.add_source_line(depth + 1, f"at += {size}")
@@ -108,14 +124,13 @@ def _generate_code_to_read_field(made: _FunctionBuilder, depth: int, field: Any)
             made.add_source_line(
                 depth, f"if {value} is not None: {value} = {value}.decode({field.encoding!r})"
             )
-    elif type(field) is types.Array:
-        made.run.append((size := made.new_variable_name(), "i"))
-        _generate_struct_unpack_call(made, depth)
+    elif type(field) in _ARRAYS:
+        size = _generate_code_to_read_length(made, depth, field)
         made.add_source_line(depth, f"{value} = None if {size} == -1 else []")
         made.add_source_line(depth, f"for _ in range({size}):")
         inner = field.array_of
         if type(inner) is types.Schema:
-            item = _generate_code_to_read_fields(made, depth + 1, _get_schema_fields(inner))
+            item = _generate_code_to_read_fields(made, depth + 1, inner)
         else:
             item = _generate_code_to_read_field(made, depth + 1, inner)
             _generate_struct_unpack_call(made, depth + 1)
@@ -123,6 +138,18 @@ def _generate_code_to_read_field(made: _FunctionBuilder, depth: int, field: Any)
     else:
         raise _UnsupportedField(field)
     return value
+
+
+def _generate_code_to_read_length(made: _FunctionBuilder, depth: int, field: Any) -> str:
+    """Return the variable that receives the length of a field, which is -1 for null."""
+    size, code = made.new_variable_name(), _get_length_code(field)
+    made.run.append((size, code or "b"))
+    _generate_struct_unpack_call(made, depth)
+    if code is None:
+        # As a signed number, the first byte of a longer varint is negative.
+        made.add_source_line(depth, f"if {size} < 0: raise ValueError({size})")
+        made.add_source_line(depth, f"{size} -= 1")
+    return size
 
 
 def _generate_struct_unpack_call(made: _FunctionBuilder, depth: int) -> None:
@@ -143,7 +170,7 @@ def _compile_message_decoder(
     """
     made = _FunctionBuilder("def made(data, at):")
     try:
-        values = _generate_code_to_read_fields(made, 1, _get_schema_fields(kind.SCHEMA))
+        values = _generate_code_to_read_fields(made, 1, kind.SCHEMA)
     except _UnsupportedField:
         return None
     made.add_source_line(1, f"return {values}, at")
@@ -153,34 +180,48 @@ def _compile_message_decoder(
 # writing
 
 
+def _generate_code_to_write_fields(
+    made: _FunctionBuilder, depth: int, schema: types.Schema, values: Sequence[str]
+) -> None:
+    for field, value in zip(schema.fields, values, strict=True):
+        _generate_code_to_write_field(made, depth, field, value)
+    if _has_tag_section(schema):
+        made.run.append(("0", "b"))
+
+
 def _generate_code_to_write_field(made: _FunctionBuilder, depth: int, field: Any, value: str) -> None:
     if isinstance(field, type) and field in _FIXED:
         made.run.append((value, _FIXED[field]))
-    elif type(field) is types.String or field is types.Bytes:
+    elif field is TaggedFields:
+        made.add_source_line(depth, f"if {value} != {{}}: raise ValueError({value})")
+        made.run.append(("0", "b"))
+    elif type(field) in _STRINGS or field is types.Bytes:
         text = value if field is types.Bytes else f"str({value}).encode({field.encoding!r})"
         written = made.new_variable_name()
         made.add_source_line(depth, f"{written} = b'' if {value} is None else {text}")
-        made.run.append(
-            (f"-1 if {value} is None else len({written})", "h" if field is not types.Bytes else "i")
-        )
-        _generate_struct_pack_call(made, depth)
+        _generate_code_to_write_length(made, depth, field, f"-1 if {value} is None else len({written})")
         made.add_source_line(depth, f"out({written})")
-    elif type(field) is types.Array:
-        made.run.append((f"-1 if {value} is None else len({value})", "i"))
-        _generate_struct_pack_call(made, depth)
+    elif type(field) in _ARRAYS:
+        _generate_code_to_write_length(made, depth, field, f"-1 if {value} is None else len({value})")
         item = made.new_variable_name()
         made.add_source_line(depth, f"for {item} in () if {value} is None else {value}:")
         inner = field.array_of
         if type(inner) is types.Schema:
-            names = [made.new_variable_name() for _ in _get_schema_fields(inner)]
+            names = [made.new_variable_name() for _ in inner.fields]
             made.add_source_line(depth + 1, f"{', '.join(names)}, = {item}")
-            for name, each in zip(names, inner.fields, strict=True):
-                _generate_code_to_write_field(made, depth + 1, each, name)
+            _generate_code_to_write_fields(made, depth + 1, inner, names)
         else:
             _generate_code_to_write_field(made, depth + 1, inner, item)
         _generate_struct_pack_call(made, depth + 1)
     else:
         raise _UnsupportedField(field)
+
+
+def _generate_code_to_write_length(made: _FunctionBuilder, depth: int, field: Any, length: str) -> None:
+    code = _get_length_code(field)
+    # `struct` rejects a compact length that needs a second byte.
+    made.run.append((length, code) if code else (f"({length}) + 1", "b"))
+    _generate_struct_pack_call(made, depth)
 
 
 def _generate_struct_pack_call(made: _FunctionBuilder, depth: int) -> None:
@@ -194,11 +235,11 @@ def _compile_message_encoder(kind: type[Struct]) -> Callable[[dict[str, Any]], b
     """Return a function that encodes a message from its attributes, or None if the schema is unsupported."""
     made = _FunctionBuilder("def made(message):")
     made.add_source_line(1, "parts = []; out = parts.append")
+    values = [made.new_variable_name() for _ in kind.SCHEMA.names]
+    for value, name in zip(values, kind.SCHEMA.names, strict=True):
+        made.add_source_line(1, f"{value} = message[{name!r}]")
     try:
-        for name, field in zip(kind.SCHEMA.names, _get_schema_fields(kind.SCHEMA), strict=True):
-            value = made.new_variable_name()
-            made.add_source_line(1, f"{value} = message[{name!r}]")
-            _generate_code_to_write_field(made, 1, field, value)
+        _generate_code_to_write_fields(made, 1, kind.SCHEMA, values)
     except _UnsupportedField:
         return None
     _generate_struct_pack_call(made, 1)

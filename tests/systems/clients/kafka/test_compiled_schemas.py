@@ -12,6 +12,7 @@ from aiokafka.protocol import types
 from aiokafka.protocol.struct import Struct
 
 from chaos_harness.systems.clients.kafka import compiled_schemas
+from chaos_harness.systems.clients.kafka.flexible import TAGS
 
 MODULES = (
     "admin",
@@ -102,3 +103,22 @@ def test_errors_come_from_aiokafka() -> None:
         with pytest.raises(type(plainly.value)) as told:
             compiled_schemas._decode_message(Response, data[:cut])
         assert str(told.value) == str(plainly.value)
+
+
+class Flexible(Struct):
+    SCHEMA = types.Schema(
+        ("topics", types.CompactArray(("name", types.CompactString("utf-8")), ("id", types.Int32), TAGS)),
+        TAGS,
+    )
+
+
+@pytest.mark.parametrize("size", [0, 1, 126, 127, 128, 255])
+@pytest.mark.parametrize("tags", [{}, {3: b"tag"}])
+def test_compact_lengths_and_tags_match_aiokafka(size: int, tags: dict[int, bytes]) -> None:
+    for topics in (None, [("x" * size, 1, {})], [(None, 2, tags)] * size):
+        sent = Flexible(topics, tags)
+        data = compiled_schemas._write_plainly(sent)
+        assert compiled_schemas._encode_message(sent) == data
+        assert vars(compiled_schemas._decode_message(Flexible, data)) == vars(sent)
+    assert compiled_schemas._compile_message_encoder(Flexible)
+    assert compiled_schemas._compile_message_decoder(Flexible)
