@@ -121,7 +121,8 @@ def _wrap_with_simulated_version(
     def call_real_or_simulated(*args: Any, **kwargs: Any) -> Any:
         if _active is None or _thread.get_ident() != _thread_id:
             return real(*args, **kwargs)
-        return simulated(_active, *args, **kwargs)
+        # Most calls read a clock, and unpacking no arguments would double their cost.
+        return simulated(_active, *args, **kwargs) if args or kwargs else simulated(_active)
 
     return call_real_or_simulated
 

@@ -167,19 +167,19 @@ class SimTransport(asyncio.Transport):
             self._pause_writing_if_full()
 
     def _send_data_to_peer(self, data: bytes) -> None:
-        pipe = self.pipe
-        pipe.outstanding += len(data)
+        pipe, size = self.pipe, len(data)
+        pipe.outstanding += size
         if pipe.link.orders and self.is_client:
             order = pipe.link.orders.take(data, self._loop.now_ns / 1e9)
             if order is not None:
                 self._send_disturbed_request(data, order)
                 return
-        if len(data) <= SEGMENT_SIZE:
+        if size <= SEGMENT_SIZE:
             pipe.send(data)
             return
         draw = self._network.choices.uniform(SEGMENT)
         if draw < 0.25:
-            cut = 1 + int(4 * draw * (len(data) - 1))
+            cut = 1 + int(4 * draw * (size - 1))
             pieces = [data[:cut], data[cut:]]
         else:
             pieces = [data]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
+from functools import partial
 from typing import NamedTuple
 
 import crc32c
@@ -110,6 +111,10 @@ class BatchHeader(NamedTuple):
         return self.base_timestamp if self.attributes & _DELETE_HORIZON else None
 
 
+_make_header = partial(tuple.__new__, BatchHeader)
+"""The same as `BatchHeader._make`, without a call of Python code."""
+
+
 def next_sequence(sequence: int) -> int:
     return (sequence + 1) & _MAX_SEQUENCE
 
@@ -121,7 +126,7 @@ def parse_batch_header(data: bytes, position: int = 0, *, check_crc: bool = True
     available = len(data) - position
     if available < HEADER_BYTES:
         raise CorruptBatch(position, f"{available} bytes are no batch header")
-    header = BatchHeader._make(_HEADER.unpack_from(data, position))
+    header = _make_header(_HEADER.unpack_from(data, position))
     if header.magic != MAGIC:
         raise CorruptBatch(position, f"magic {header.magic}, expected {MAGIC}")
     size = header.length + _OVERHEAD
@@ -140,7 +145,7 @@ def header_end_offset(data: bytes, position: int) -> int | None:
     """
     if len(data) - position < HEADER_BYTES:
         return None
-    return BatchHeader._make(_HEADER.unpack_from(data, position)).last_offset + 1
+    return _make_header(_HEADER.unpack_from(data, position)).last_offset + 1
 
 
 def split_batches(data: bytes, *, check_crc: bool = True) -> list[tuple[BatchHeader, bytes]]:
@@ -162,7 +167,7 @@ def iter_complete_batches(data: bytes) -> Iterator[tuple[BatchHeader, int]]:
     """
     position, end = 0, len(data)
     while end - position >= HEADER_BYTES:
-        header = BatchHeader._make(_HEADER.unpack_from(data, position))
+        header = _make_header(_HEADER.unpack_from(data, position))
         if position + header.size > end:
             return
         yield header, position

@@ -41,6 +41,8 @@ class Segment:
         self._ends = array("q")
         self._positions = array("q")
         self._timestamps = array("q")
+        self._newest: int | None = None
+        """The cached `max_timestamp`, which retention asks for every second."""
         self._emptied: dict[int, int] = {}
         """The timestamp in the header of each batch that compaction has emptied, by its base offset."""
         self._modified = (-1, 0)
@@ -146,6 +148,7 @@ class Segment:
         self.end_offset = self._ends[keep - 1] if keep else self.base_offset
         self.size = size
         del self._offsets[keep:], self._ends[keep:], self._positions[keep:], self._timestamps[keep:]
+        self._newest = None
         return self.end_offset
 
     def find_batch_by_timestamp(self, timestamp_ms: int, start_offset: int) -> int | None:
@@ -166,7 +169,9 @@ class Segment:
 
     @property
     def max_timestamp(self) -> int:
-        return max(self._timestamps, default=-1)
+        if self._newest is None:
+            self._newest = max(self._timestamps, default=-1)
+        return self._newest
 
     @property
     def max_header_timestamp(self) -> int:
@@ -201,7 +206,10 @@ class Segment:
         self._ends.append(self.end_offset)
         self._positions.append(position)
         # An empty batch gets no timestamp, so that a timestamp search never returns it.
-        self._timestamps.append(header.max_timestamp if header.records else -1)
+        timestamp = header.max_timestamp if header.records else -1
+        if self._newest is not None and (timestamp > self._newest or not self._timestamps):
+            self._newest = timestamp
+        self._timestamps.append(timestamp)
         if not header.records:
             self._emptied[header.base_offset] = header.max_timestamp
 

@@ -30,7 +30,6 @@ _FIXED: Final = {
 _LENGTH_CODES: Final = {types.String: "h", types.Bytes: "i", types.Array: "i"}
 _STRINGS: Final = (types.String, types.CompactString)
 _ARRAYS: Final = (types.Array, types.CompactArray)
-_init_plainly: Final = Struct.__init__
 _write_plainly: Final = Struct.encode
 _read_plainly: Final = Struct.decode.__func__
 
@@ -250,14 +249,6 @@ def _compile_message_encoder(kind: type[Struct]) -> Callable[[dict[str, Any]], b
 # replacements for aiokafka's methods
 
 
-def _init_message(self: Any, *values: Any, **named: Any) -> None:
-    names = self.SCHEMA.names
-    if len(values) == len(names):
-        vars(self).update(zip(names, values))  # noqa: B905
-    else:
-        _init_plainly(self, *values, **named)
-
-
 def _encode_message(self: Any) -> bytes:
     kind: Any = type(self)
     write = _compile_message_encoder(kind)
@@ -287,6 +278,5 @@ def _decode_message(cls: Any, data: BytesIO | bytes) -> Any:
 
 def install_codecs() -> None:
     """Install the generated encoders and decoders for every aiokafka client in this process. Idempotent."""
-    Struct.__init__ = _init_message
     Struct.encode = _encode_message
     Struct.decode = classmethod(_decode_message)

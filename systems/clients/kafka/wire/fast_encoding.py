@@ -2,7 +2,7 @@
 `kio` library.
 
 kio decodes in native code but encodes field by field in Python, which took a tenth of the time of a simulated
-run. This encoder maps native functions over the fields, and caches the encodings of strings and durations.
+run. This encoder generates one function for each struct, and caches the encodings of strings and durations.
 Messages with unsupported field types fall back to kio.
 """
 
@@ -16,8 +16,6 @@ import typing
 import uuid
 from collections.abc import Callable
 from functools import cache, lru_cache
-from itertools import repeat
-from operator import call
 from typing import Any, Final
 
 from kio.serial import entity_writer as kio_entity_writer
@@ -82,27 +80,27 @@ class _UnsupportedFieldError(Exception):
 def _build_struct_encoder(schema: Any) -> _Encoder:
     flexible = schema.__flexible__
     hints = get_field_types(schema)
-    names: list[str] = []
-    encoders: list[_Encoder] = []
+    encoders: dict[str, _Encoder] = {}
     tagged: dict[int, tuple[str, Any, _Encoder]] = {}
     for field in dataclasses.fields(schema):
         tag = field.metadata.get("tag")
         if tag is None:
-            names.append(field.name)
-            encoders.append(_build_value_encoder(field, hints, flexible))
+            encoders[field.name] = _build_value_encoder(field, hints, flexible)
         elif field.default is dataclasses.MISSING:
             raise _UnsupportedFieldError
         else:
             # An absent tagged field is omitted, so its value is never null.
             encode = _build_value_encoder(field, hints, flexible, optional=False)
             tagged[tag] = field.name, field.default, encode
-    encode_tags = _build_tags_encoder(tagged) if tagged else None
-    no_tags = b"\0" if flexible else b""
 
-    def encode_struct(entity: Any) -> bytes:
-        values = map(getattr, repeat(entity), names)
-        return b"".join(map(call, encoders, values)) + (encode_tags(entity) if encode_tags else no_tags)
-
+    # Generated code takes half the time of a loop over the fields. Each encoder has the name of its field.
+    parts = [f"{name}(_entity.{name})" for name in encoders]
+    if tagged:
+        encoders["_tags"] = _build_tags_encoder(tagged)
+        parts.append("_tags(_entity)")
+    elif flexible:
+        parts.append(repr(encode_unsigned_varint(0)))
+    encode_struct: _Encoder = eval(f"lambda _entity: b''.join([{', '.join(parts)}])", encoders)
     return encode_struct
 
 
@@ -155,8 +153,10 @@ def _build_array_encoder(encode: _Encoder, flexible: bool) -> _Encoder:
     def encode_array(items: Any) -> bytes:
         if items is None:
             return b"\0" if flexible else _INT32.pack(-1)
-        length = encode_unsigned_varint(len(items) + 1) if flexible else _INT32.pack(len(items))
-        return length + b"".join(map(encode, items))
+        parts = [encode_unsigned_varint(len(items) + 1) if flexible else _INT32.pack(len(items))]
+        for item in items:
+            parts.append(encode(item))
+        return b"".join(parts)
 
     return encode_array
 
