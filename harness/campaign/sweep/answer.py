@@ -77,7 +77,7 @@ def validate_answer(answer: str, claims: Sequence[str], measures: Sequence[str],
         raise UserError("`answer` and `claims` need each other: the claims decide whether the answer holds")
     columns = {LOST, *map(get_column, measures)}
     anomalies = registry.list_anomaly_names() if claims else ()
-    subjects = [each.subject for each in parse_claims(claims, rows) if each.subject not in anomalies]
+    subjects = [claim.subject for claim in parse_claims(claims, rows) if claim.subject not in anomalies]
     for name in (*subjects, *(measure for measure, _ in list_slots(answer, rows))):
         if get_column(name) not in columns:
             raise UserError(f"the answer uses '{name}', which is no anomaly: add it to `measures`")
@@ -98,22 +98,25 @@ def list_objections(answer: str, claims: Sequence[str], cells: Sequence[Cell]) -
         return [f"The runs of '{row}' are inconclusive." for row in unsure]
     parsed = parse_claims(claims, by_row)
     anomalies = registry.list_anomaly_names()
+
     # A row must be safe unless the answer says otherwise.
-    unsafe = {each.row for each in parsed if each.subject in anomalies and each.sign == ">"}
+    unsafe = {claim.row for claim in parsed if claim.subject in anomalies and claim.sign == ">"}
     objections = [
         f"It expects no anomaly with '{cell.row}', but the runs showed {', '.join(cell.found)}."
         for cell in cells
         if cell.found and cell.row not in unsafe
     ]
+
+    figures: dict[str, Figure | None]
     for claim in parsed:
-        figures = {
-            cell.row: _count_runs(cell, claim.subject)
-            if claim.subject in anomalies
-            else cell.figures.get(get_column(claim.subject))
-            for cell in cells
-        }
+        if claim.subject in anomalies:
+            figures = {cell.row: _count_runs(cell, claim.subject) for cell in cells}
+        else:
+            figures = {cell.row: cell.figures.get(get_column(claim.subject)) for cell in cells}
         if not _holds(claim, figures):
             objections.append(_describe_objection(claim, figures))
+
+    # Even if the claims hold, the answer cannot be printed unless each of its slots has a figure.
     missing = [
         f"No run with '{row}' measured '{measure}'."
         for measure, row in dict.fromkeys(list_slots(answer, by_row))

@@ -132,15 +132,17 @@ def group_unshown(cells: Sequence[Cell]) -> dict[tuple[str, ...], list[UnshownHa
 
 
 def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[str, Any]]) -> Cell:
+    """Decide one cell, and aggregate its anomalies and figures. `runs` are its rows of the results table."""
     prediction = cell_expectation(matrix, row, nemesis)
     sketches = [_sketch_run(run) for run in runs]
     tally = Tally.from_runs(sketches)
     found = tally.found
     decision = decide(sketches, list_requirements(matrix, row, nemesis))
+
     # Without a prediction, the counts of the verdicts already show that a cell is inconclusive.
     doubts = ("unproven", "unreached", *(("inconclusive", "missing") if prediction else ()))
     is_open = decision.verdict is Verdict.UNKNOWN and bool(runs)
-    unrecovered = next((run for run in runs if run.get("unrecovered")), None)
+
     samples = [Sample(run.seed, run.impact) for run in sketches if run.impact]
     return Cell(
         row=row.name,
@@ -164,12 +166,15 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         worst=max(samples, key=_measure_damage, default=None),
         digest=_combine_digests(runs),
         untested=None if found else _describe_untested(matrix, runs),
-        unrecovered=describe_unrecovered_run(
-            unrecovered["dir"] or f"with seed {unrecovered['seed']}", unrecovered["reason"]
-        )
-        if unrecovered and decision.get_reason("unrecovered")
-        else None,
+        unrecovered=_describe_unrecovered(runs) if decision.get_reason("unrecovered") else None,
     )
+
+
+def _describe_unrecovered(runs: Sequence[Mapping[str, Any]]) -> str | None:
+    for run in runs:
+        if run.get("unrecovered"):
+            return describe_unrecovered_run(run["dir"] or f"with seed {run['seed']}", run["reason"])
+    return None
 
 
 def _combine_digests(runs: Sequence[Mapping[str, Any]]) -> str | None:
@@ -223,6 +228,7 @@ def list_requirements(matrix: Matrix, row: Row, nemesis: str) -> Requirements:
 
 
 def _sketch_run(run: Mapping[str, Any]) -> RunLine:
+    """Convert a row of the results table back to the parts of a run's summary that a decision needs."""
     blamed = run.get("blamed", {})
     return sketch_run(
         Verdict(run["verdict"]),
@@ -263,32 +269,27 @@ def _estimate_write_loss_rate(runs: list[Mapping[str, Any]]) -> Share | None:
     """Estimate the proportion of lost writes by bootstrapping over runs (Efron 1979). Losses within a run
     are correlated, so individual writes are not independent samples.
     """
-    pairs = [
-        (
-            sum(
-                count
-                for name, count in dict(run["affected"]).items()
-                if anomalies.get_anomaly_definition(name).writes
-            ),
-            run["acknowledged"],
-        )
-        for run in runs
-        if run["acknowledged"]
-    ]
-    if not pairs:
+    counts = [(_count_lost_writes(run), run["acknowledged"]) for run in runs if run["acknowledged"]]
+    if not counts:
         return None
-    value = _compute_fraction_of_writes_lost(pairs)
-    if len(pairs) == 1:
+    value = _compute_fraction_of_writes_lost(counts)
+    if len(counts) == 1:
         # One run shows nothing about the variation between runs.
         return Share(value, 0.0, 1.0)
-    rng = random.Random(len(pairs))
-    drawn = (
-        sorted(_compute_fraction_of_writes_lost(rng.choices(pairs, k=len(pairs))) for _ in range(RESAMPLES))
-        if value
-        else [0.0]
-    )
-    edge = int(len(drawn) * (1 - CONFIDENCE) / 2)
-    return Share(value, drawn[edge], drawn[len(drawn) - 1 - edge])
+    if not value:
+        return Share(value, 0.0, 0.0)
+
+    # A fixed seed gives the same interval in every summary.
+    rng = random.Random(len(counts))
+    resamples = (rng.choices(counts, k=len(counts)) for _ in range(RESAMPLES))
+    estimates = sorted(map(_compute_fraction_of_writes_lost, resamples))
+    tail = int(RESAMPLES * (1 - CONFIDENCE) / 2)
+    return Share(value, estimates[tail], estimates[-1 - tail])
+
+
+def _count_lost_writes(run: Mapping[str, Any]) -> int:
+    affected: dict[str, int] = dict(run["affected"])
+    return sum(count for name, count in affected.items() if anomalies.get_anomaly_definition(name).writes)
 
 
 def _compute_fraction_of_writes_lost(pairs: Iterable[tuple[int, int]]) -> float:

@@ -61,15 +61,20 @@ class Contrast:
     def gap(self) -> float:
         """By how much the worst row clearly exceeds the best one, or 0."""
         worst = self.worst
+
+        # With nothing to compare it with, a harmful effect counts in full.
         if len(self.trial.cells) == 1:
             is_slight = worst.harm is Harm.FAILED and worst.high < MARGINS[Harm.FAILED][1]
             return 0 if is_slight or worst.harm >= Harm.LATENCY else worst.high
         if len(self.by_row) == 1:
             return worst.high if worst.harm <= Harm.ANOMALY else 0
+
         if None in self.by_row.values():
             # An event that only some rows had is a fact, however rare. A measure may just be missing.
             is_slight = worst.harm is Harm.STOP and worst.high < MARGINS[Harm.STOP][1]
             return 0 if is_slight or worst.harm is Harm.MEASURE else worst.high
+
+        # All rows had the effect. Stops that all lasted until the fault ended show only the fault's length.
         if all(effect and effect.is_endless for effect in self.by_row.values()):
             return 0
         least = min(effect.high for effect in self.by_row.values() if effect)
@@ -88,6 +93,7 @@ class Comparison:
         *,
         crashes_clients: bool = False,
     ) -> None:
+        """Group the cells into one trial for each nemesis or failure, and contrast the rows within each."""
         self._cells = list(cells)
         self._studied = studied
         self._crashes_clients = crashes_clients
@@ -135,7 +141,7 @@ class Comparison:
 
     @cached_property
     def _differences(self) -> list[tuple[Contrast, list[Contrast]]]:
-        """Each kind of difference once, with the other trials that show it."""
+        """The most important kinds of difference, each with the other trials that show it."""
         groups: dict[tuple[Harm, str, str], list[Contrast]] = {}
         for contrast in (contrast for contrast in self._contrasts if contrast.gap):
             worst = contrast.worst
@@ -220,7 +226,9 @@ class Comparison:
             yield f"The result with {cell.row} {trial.when} is incomplete: {reason}.{more}"
 
     def list_hazards(self) -> list[UnshownHazard]:
-        """Return what the studied settings permit in the rows that the trials make look safe."""
+        """Return the anomalies that the studied settings permit but that no run showed, for the rows that the
+        trials make look safe.
+        """
         unsafe = {
             row
             for contrast in self._contrasts
@@ -230,6 +238,7 @@ class Comparison:
         }
         # An anomaly that every row has, as after a power loss, says nothing about the setting.
         shown = {name for cell in self._cells for name in cell.found} if len(self.rows) == 1 else set()
+
         by_setting: dict[str, UnshownHazard] = {}
         for cell in (cell for cell in self._cells if cell.row not in unsafe):
             for hazard in cell.not_shown or ():
@@ -265,11 +274,13 @@ class Comparison:
         )
 
     def _format_cell(self, trial: Trial, cell: Cell) -> str:
+        """Return the text of one cell of the table: its effects, and whether anything was left undecided."""
         if not cell.runs:
             return "not run"
         differing = {c.worst.kind for c in self._contrasts if c.trial is trial and c.gap}
 
         def is_shown(effect: Effect) -> bool:
+            # A workload's measure appears only if the answer names it, or if there is a single row.
             if effect.harm is Harm.MEASURE:
                 is_named = any(first.worst.kind == effect.kind for first, _ in self._differences)
                 return (is_named and effect.kind in differing) or (len(self.rows) == 1 and effect.high > 0)
@@ -281,9 +292,8 @@ class Comparison:
             parts.append("inconclusive")
         elif trial.is_timed and STOPS["writes"] not in cell.figures:
             parts.append("outages not measured")
-        return SEPARATOR.join(parts) or (
-            "-" if trial.is_timed else f"none in {format_count(cell.runs, 'run')}"
-        )
+        no_effect = "-" if trial.is_timed else f"none in {format_count(cell.runs, 'run')}"
+        return SEPARATOR.join(parts) or no_effect
 
 
 def _rank(contrast: Contrast) -> tuple[Harm, int]:

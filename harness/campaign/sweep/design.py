@@ -81,7 +81,7 @@ def _choose_workload(system: System, varied: Collection[str], every_name: Collec
 
     def measure_fit(name: str) -> tuple[int, bool, bool, int]:
         workload = able[name]
-        # A subclass has the settings of its base class too.
+        # A subclass has the settings of its base class too, so prefer general workloads with few settings.
         is_general = name in PREFERRED_WORKLOADS
         return _count_declared(workload, own), name == suggested, is_general, -len(workload.settings)
 
@@ -133,6 +133,8 @@ def plan_failures(matrix: Matrix, calm_ms: int | None = None) -> Matrix:
 
     first, *others = by_row.values()
     names = tuple(name for name in first if all(name in own for own in others))
+
+    # A failure's length depends on the settings. All rows get the longest, so that they can be compared.
     longest = {name: max((own[name] for own in by_row.values()), key=_get_length) for name in names}
     if calm_ms:
         longest[NO_FAULT.name] = replace(NO_FAULT, time_limit_ms=calm_ms)

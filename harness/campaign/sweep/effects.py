@@ -69,7 +69,9 @@ def list_effects(cell: Cell, *, is_timed: bool, is_calm: bool) -> list[Effect]:
 
 
 def _list_anomalies(cell: Cell) -> Iterator[Effect]:
-    """Yield the loss or the stale reads if there are any, because other anomalies follow from those."""
+    """Yield a cell's loss or else its stale reads, because other anomalies follow from those. If it has
+    neither, yield each of its anomalies.
+    """
     names = sort_anomalies(cell.found)
     losses = [name for name in names if anomalies.get_anomaly_definition(name).loss]
 

@@ -23,6 +23,7 @@ def describe_experiment(matrix: Matrix) -> list[str]:
     faults = " or ".join(nemeses) or ("the standard failures" if matrix.failures else "the given schedule")
     under = "without a nemesis" if faults == "none" else f"under {faults}"
     lines = [f"Which anomalies does the workload {' or '.join(workloads)} show {under}?"]
+
     for name in workloads:
         workload: Workload = registry.load("workloads", name)
         lines.append(f"{name}: {workload.description}")
@@ -31,6 +32,7 @@ def describe_experiment(matrix: Matrix) -> list[str]:
     lines += [
         f"not tested: {option}, with which {effect}" for option, effect in list_unused_options(matrix).items()
     ]
+
     names = dict.fromkeys(name for column in nemeses for name in parse_nemesis_names(column))
     lines += [
         f"{name}: {registry.load('nemeses', name).description}" for name in names if name not in (ANY, "none")
@@ -57,7 +59,7 @@ def list_unused_options(matrix: Matrix) -> dict[str, str]:
         workload: Workload = registry.load("workloads", spec.workload)
         given = {**workload.profiles.get(spec.profile, {}), **spec.settings}
         # `_list_unused_behaviors` names the probabilities.
-        for setting in (each for each in workload.settings if not each.name.endswith(".probability")):
+        for setting in (s for s in workload.settings if not s.name.endswith(".probability")):
             for hazard in find_table(setting.name, system, workload).rows:
                 if hazard.setting == setting.name:
                     unsafe = hazard.settings.get(setting.name, setting.default)

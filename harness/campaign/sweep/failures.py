@@ -63,10 +63,12 @@ def apply_failure(spec: T, failure: StandardFailure) -> T:
     """
     system: System = registry.load("systems", spec.system)
     workload: Workload = registry.load("workloads", spec.workload)
+
     declared = {setting.name for setting in (*system.settings, *workload.settings)}
     defaults = {DEFAULTS.name: REAL, **workload.steady_settings, **failure.settings}
-    chosen = {*system.profiles.get(spec.profile, ()), *workload.profiles.get(spec.profile, ())}
-    settings = {name: value for name, value in defaults.items() if name in declared - chosen}
+    set_by_profile = {*system.profiles.get(spec.profile, ()), *workload.profiles.get(spec.profile, ())}
+    settings = {name: value for name, value in defaults.items() if name in declared - set_by_profile}
+
     has_faults = failure.schedule != Schedule()
     return replace(
         spec,

@@ -116,12 +116,14 @@ def compare_figures(before: Figure | None, after: Figure | None) -> Change:
         return Change.UNMEASURED
     if (before.runs == 1) != (after.runs == 1):
         return Change.UNCLEAR  # Only one of them has a range.
-    lower, higher = sorted((before, after), key=lambda each: each.median)
+
+    lower, higher = sorted((before, after), key=lambda figure: figure.median)
     if isclose(lower.median, higher.median, rel_tol=MIN_DIFFERENCE):
-        is_open = any(each.at_least or each.until_healed for each in (before, after))
+        is_open = any(figure.at_least or figure.until_healed for figure in (before, after))
         is_same = isclose(lower.high, higher.high, rel_tol=MIN_DIFFERENCE) and not is_open
         return Change.SAME if is_same else Change.UNCLEAR
-    spread = max(each.high - each.low for each in (before, after))
+
+    spread = max(figure.high - figure.low for figure in (before, after))
     if higher.median - lower.median <= spread or lower.ceiling >= higher.low:
         return Change.UNCLEAR
     return Change.HIGHER if higher is after else Change.LOWER
@@ -171,14 +173,19 @@ def _single(kind: Kind, unit: str, value: float, **details: Any) -> Figure:
 
 
 def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
+    """Yield each figure of one run with the name of its column."""
     if loss := impact.loss:
         largest, longest_s = loss.largest_at_most or loss.largest, loss.longest_at_most_s or loss.longest_s
         details = {"largest": largest, "longest_s": longest_s, "at_least": loss.is_lower_bound}
         yield LOST, _single("loss", "", loss.writes, **details)
-    outages = {name: each for name, each in zip(TOTALS, (impact.writes, impact.reads), strict=True) if each}
+
+    outages = {
+        name: outage for name, outage in zip(TOTALS, (impact.writes, impact.reads), strict=True) if outage
+    }
     for name, outage in outages.items():
         partial = outage.partial_s > outage.total_s / 2
         yield name, _single("outage", "s", outage.total_s, partial=partial, at_least=outage.is_lower_bound)
+
     for latency in impact.latencies:
         kind: Kind = "detail" if latency.operation.startswith("probe ") else "latency"
         yield f"{latency.operation} latency", _single(kind, "ms", latency.median_ms)
@@ -222,8 +229,8 @@ def _is_vague(low_s: float, high_s: float | None) -> bool:
 
 
 def _measure_longest(outage: Outage, faults: Sequence[FaultSpan]) -> Figure:
-    longest = max(outage.periods, key=lambda each: each.seconds, default=Period(0, 0))
-    heals = [each.end_s for each in faults if longest.start_s < each.end_s <= longest.end_s]
+    longest = max(outage.periods, key=lambda span: span.seconds, default=Period(0, 0))
+    heals = [span.end_s for span in faults if longest.start_s < span.end_s <= longest.end_s]
     low, high = outage.bounds
     return _single(
         "outage",
@@ -239,24 +246,29 @@ def _measure_longest(outage: Outage, faults: Sequence[FaultSpan]) -> Figure:
 
 def _list_details(impact: Impact) -> Iterator[tuple[str, Figure]]:
     """Yield the 99th percentiles, and each operation's figures during the fault that was worst for them."""
-    for each in impact.latencies:
-        yield f"{each.operation} p99", _single("detail", "ms", each.p99_ms)
+    for latency in impact.latencies:
+        yield f"{latency.operation} p99", _single("detail", "ms", latency.p99_ms)
     worst: dict[tuple[str, str], float] = {}
-    for each in (latency for fault in impact.faults for latency in fault.latencies):
-        values = {("latency", "ms"): each.median_ms, ("p99", "ms"): each.p99_ms} if each.samples else {}
-        if each.failed_share is not None:
-            values["failures", "%"] = 100 * each.failed_share
+    for latency in (latency for fault in impact.faults for latency in fault.latencies):
+        values = {}
+        if latency.samples:
+            values = {("latency", "ms"): latency.median_ms, ("p99", "ms"): latency.p99_ms}
+        if latency.failed_share is not None:
+            values["failures", "%"] = 100 * latency.failed_share
         for (word, unit), value in values.items():
-            key = f"{each.operation} {word}{IN_FAULTS}", unit
+            key = f"{latency.operation} {word}{IN_FAULTS}", unit
             worst[key] = max(value, worst.get(key, 0.0))
     for (name, unit), value in worst.items():
         yield name, _single("detail", unit, value)
 
 
 def _merge(figures: list[Figure]) -> Figure:
-    values = [each.median for each in figures]
-    seconds = [each.longest_s for each in figures if each.longest_s is not None]
-    limits = [each.at_most for each in figures if each.at_most is not None]
+    """Combine the figures of single runs into their median and range. An upper bound remains only if every
+    run has one.
+    """
+    values = [figure.median for figure in figures]
+    seconds = [figure.longest_s for figure in figures if figure.longest_s is not None]
+    upper_bounds = [figure.at_most for figure in figures if figure.at_most is not None]
     healed = [figure for figure in figures if figure.until_healed]
     return msgspec.structs.replace(
         figures[0],
@@ -264,12 +276,12 @@ def _merge(figures: list[Figure]) -> Figure:
         median=round(median(values), 4),
         low=min(values),
         high=max(values),
-        largest=max((each.largest for each in figures if each.largest is not None), default=None),
+        largest=max((figure.largest for figure in figures if figure.largest is not None), default=None),
         longest_s=max(seconds) if len(seconds) == len(figures) else None,
-        partial=any(values) and all(each.partial for each in figures if each.median),
-        at_least=any(each.at_least for each in figures),
-        at_most=max(limits) if len(limits) == len(figures) else None,
-        until_healed=any(each.until_healed for each in figures),
+        partial=any(values) and all(figure.partial for figure in figures if figure.median),
+        at_least=any(figure.at_least for figure in figures),
+        at_most=max(upper_bounds) if len(upper_bounds) == len(figures) else None,
+        until_healed=bool(healed),
         outlasts=bool(healed) and all(figure.outlasts for figure in healed),
-        healed_runs=len(healed) % len(figures),
+        healed_runs=len(healed) if len(healed) < len(figures) else 0,
     )

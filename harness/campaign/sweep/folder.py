@@ -127,17 +127,20 @@ def run_sweep(
     matrix = _created.pop(folder, None) or read_stored_sweep_definition(folder)
     table = Table(folder)
     done = table.get_identifiers_of_finished_runs()
-    left = ((place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done)
+    remaining = ((place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done)
     progress = Progress(len(done), len(matrix.rows) * len(matrix.nemeses) * matrix.seeds, len(done))
+
     backends = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed).backend for row in matrix.rows}
-    real_rows = {row for row, on in backends.items() if not registry.is_simulated(on)}
-    keeper = RunDirectoryPruner(table, real_rows, matrix.seed if keeps_first else None)
+    real_rows = {row for row, backend in backends.items() if not registry.is_simulated(backend)}
+    pruner = RunDirectoryPruner(table, real_rows, matrix.seed if keeps_first else None)
+
+    # Each cell has its own requirements, which decide whether a run counts as a failure for `fail_fast`.
     required = {
         (row.name, nemesis): list_requirements(matrix, row, nemesis)
         for row in matrix.rows
         for nemesis in matrix.nemeses
     }
-    watches = {cell: FailureWatch(each) for cell, each in required.items()}
+    watches = {cell: FailureWatch(requirements) for cell, requirements in required.items()}
     engine = Engine(
         executor,
         root=folder / RUNS,
@@ -145,14 +148,15 @@ def run_sweep(
         fail_fast=fail_fast,
         # Blame decides nothing unless an anomaly is expected.
         checks_blame=any(
-            parse_expected_anomalies(each.expect or ()).allowed_anomaly_names for each in required.values()
+            parse_expected_anomalies(requirements.expect or ()).allowed_anomaly_names
+            for requirements in required.values()
         ),
         start_errors=start_errors,
     )
     began_s = engine.budget.elapsed_seconds
 
     def store_run_and_report_progress(place: RunCoordinates, finished: RunLine) -> None:
-        table.add(place, keeper.keep_or_delete_run_directory(place, finished))
+        table.add(place, pruner.keep_or_delete_run_directory(place, finished))
         progress.done += 1
         progress.seconds = engine.budget.elapsed_seconds - began_s
         if watches[place.row, place.nemesis].has_failed(finished):
@@ -160,15 +164,15 @@ def run_sweep(
         observe(progress, finished)
 
     try:
-        engine.run(left, store_run_and_report_progress)
+        engine.run(remaining, store_run_and_report_progress)
         if not start_errors:  # They name the logs of their runs.
-            keeper.delete_unfinished_runs(folder / RUNS)
+            pruner.delete_unfinished_runs(folder / RUNS)
         table.flush()
         return summarize_sweep(folder)
     except UserError as error:
         # Free space first, because the error may be a full disk.
         if not start_errors:
-            keeper.delete_unfinished_runs(folder / RUNS)
+            pruner.delete_unfinished_runs(folder / RUNS)
         with contextlib.suppress(UserError):
             table.flush()
         raise UserError(

@@ -161,8 +161,9 @@ def validate_matrix(matrix: Matrix) -> None:
             )
     if matrix.failures and not all(matrix.failures.get(row.name) for row in matrix.rows):
         raise UserError(f"matrix '{matrix.name}': chaos plans the failures itself: remove the key `failures`")
+
     known = registry.list_anomaly_names()
-    for name in {**matrix.corollaries, **dict.fromkeys(itertools.chain(*matrix.corollaries.values()))}:
+    for name in itertools.chain(matrix.corollaries, *matrix.corollaries.values()):
         if name not in known:
             raise make_unknown_name_error("anomaly", name, known)
     parse_expected_anomalies(matrix.expect, known)
@@ -170,25 +171,30 @@ def validate_matrix(matrix: Matrix) -> None:
     if matrix.seeds < 1:
         raise UserError(f"matrix '{matrix.name}': seeds: expected at least 1, got {matrix.seeds}")
     _validate_answer(matrix)
+
     for row in matrix.rows:
-        if "schedule" in row.changes and matrix.schedule is None:
-            raise UserError(
-                f"matrix '{matrix.name}', row '{row.name}': a row's schedule replaces that of the matrix: "
-                "give the matrix one too, in place of its nemeses"
-            )
-        for nemesis in row.predict:
-            if nemesis not in matrix.nemeses:
-                raise make_unknown_name_error(
-                    f"nemesis in the prediction of row '{row.name}'", nemesis, matrix.nemeses
-                )
-        for nemesis in matrix.nemeses:
-            parse_expected_anomalies(cell_expectation(matrix, row, nemesis) or "", known)
-            try:
-                resolve_plan(cell_spec(matrix, row, nemesis, matrix.seed))
-            except UserError as error:
-                raise UserError(
-                    f"matrix '{matrix.name}', row '{row.name}', nemesis '{nemesis}': {error}"
-                ) from None
+        _validate_row(matrix, row, known)
+
+
+def _validate_row(matrix: Matrix, row: Row, anomaly_names: frozenset[str]) -> None:
+    """Check a row's predictions, and plan its first run under each nemesis. Raises `UserError`."""
+    where = f"matrix '{matrix.name}', row '{row.name}'"
+    if "schedule" in row.changes and matrix.schedule is None:
+        raise UserError(
+            f"{where}: a row's schedule replaces that of the matrix: "
+            "give the matrix one too, in place of its nemeses"
+        )
+    for nemesis in row.predict:
+        if nemesis not in matrix.nemeses:
+            kind = f"nemesis in the prediction of row '{row.name}'"
+            raise make_unknown_name_error(kind, nemesis, matrix.nemeses)
+
+    for nemesis in matrix.nemeses:
+        parse_expected_anomalies(cell_expectation(matrix, row, nemesis) or "", anomaly_names)
+        try:
+            resolve_plan(cell_spec(matrix, row, nemesis, matrix.seed))
+        except UserError as error:
+            raise UserError(f"{where}, nemesis '{nemesis}': {error}") from None
 
 
 def _validate_answer(matrix: Matrix) -> None:
@@ -261,6 +267,7 @@ def build_sweep_matrix_from_dict(given: Mapping[str, Any], folder: Path = Path()
         raise UserError("rows: expected a list of tables, [[rows]]")
     if rows and "vary" in given:
         raise UserError("`vary` defines the rows: remove it, or the [[rows]]")
+
     matrix = apply_options_to_test(
         list_test_options(given), Matrix(name="", nemeses=(), rows=()), folder=folder
     )
@@ -271,6 +278,8 @@ def build_sweep_matrix_from_dict(given: Mapping[str, Any], folder: Path = Path()
             _parse_configuration_row(row, f"rows[{position}]") for position, row in enumerate(rows)
         )
     matrix = msgspec.structs.replace(matrix, rows=parsed)
+
+    # A standard failure takes the place of the nemeses. A row may name its own only if the study does.
     if FAILURE in given:
         return _schedule_failure(matrix, given, [row.get(FAILURE) for row in rows] or [None] * len(parsed))
     if FAILURE_DURATION in given or any(FAILURE in row for row in rows):
@@ -280,8 +289,10 @@ def build_sweep_matrix_from_dict(given: Mapping[str, Any], folder: Path = Path()
     return matrix
 
 
-def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], own: Sequence[Any]) -> Matrix:
-    """Return the matrix with the schedule of the standard failure that it names, or that a row does."""
+def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], row_failures: Sequence[Any]) -> Matrix:
+    """Return the matrix with the schedule of the standard failure that it names. `row_failures` has the name
+    of each row's own failure, or None.
+    """
     if matrix.nemeses:
         raise UserError(f"`{FAILURE}` replaces the nemeses and the schedule: remove those")
     duration = given.get(FAILURE_DURATION)
@@ -289,18 +300,20 @@ def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], own: Sequence[An
     specs = [cell_spec(matrix, row, NO_FAULTS, matrix.seed) for row in matrix.rows] or [matrix.to_run_spec()]
 
     def find_longest(name: Any) -> StandardFailure:
+        # A failure's length depends on the settings. All rows get the same, so that they can be compared.
         failures = (find_failure(spec, str(name), duration_ms) for spec in specs)
         return max(failures, key=lambda failure: failure.time_limit_ms)
 
     rows = []
-    for row, name in zip(matrix.rows, own, strict=True):
+    for row, name in zip(matrix.rows, row_failures, strict=True):
         failure = find_longest(name) if name else None
         changes = {"schedule": failure.schedule, "time_limit_ms": failure.time_limit_ms} if failure else {}
         rows.append(msgspec.structs.replace(row, changes=changes | row.changes))
+
     common = find_longest(given[FAILURE])
     options = parse_test_options(list_test_options(given), Matrix)
     if "time_limit_ms" in options:
-        common = msgspec.structs.replace(common, time_limit_ms=0)
+        common = msgspec.structs.replace(common, time_limit_ms=0)  # Keep the user's time limit.
     return msgspec.structs.replace(
         apply_failure(matrix, common),
         nemeses=(SCHEDULE,),
@@ -364,19 +377,22 @@ def apply_options_to_matrix(matrix: Matrix, given: Mapping[str, Any]) -> Matrix:
     """Return the sweep definition with the user's options applied. If the options name nemeses, those
     replace the sweep's own; a nemesis that stays keeps its expected anomalies.
     """
-    asked = normalize_nemesis_options(given)
-    if "nemeses" in asked:
+    options = normalize_nemesis_options(given)
+    if "nemeses" in options:
         rows = tuple(
             msgspec.structs.replace(
                 row,
-                predict={name: each for name, each in row.predict.items() if name in asked["nemeses"]},
+                predict={
+                    name: expected for name, expected in row.predict.items() if name in options["nemeses"]
+                },
                 changes={key: value for key, value in row.changes.items() if key != "schedule"},
             )
             for row in matrix.rows
         )
-        schedule = matrix.schedule if asked["nemeses"] == [SCHEDULE] else None
+        schedule = matrix.schedule if options["nemeses"] == [SCHEDULE] else None
         matrix = msgspec.structs.replace(without_answer(matrix), nemeses=(), schedule=schedule, rows=rows)
-    changed = apply_options_to_test(asked, matrix)
+
+    changed = apply_options_to_test(options, matrix)
     if DEFAULTS.name in matrix.settings and DEFAULTS not in registry.load("systems", changed.system).settings:
         # An adapter's servers have their real defaults anyway.
         settings = {name: value for name, value in changed.settings.items() if name != DEFAULTS.name}

@@ -66,35 +66,30 @@ def anomaly_rate_bound(runs: int) -> float:
 
 
 def _describe_configuration_results(cells: Sequence[Cell]) -> str:
-    by_anomaly: dict[str, list[Cell]] = {}
-    for cell in cells:
-        for name in cell.found:
-            by_anomaly.setdefault(name, []).append(cell)
-    parts = [
-        (f"loses data ({name})" if anomalies.get_anomaly_definition(name).loss else f"shows {name}")
-        + " "
-        + ", ".join(_format_anomaly_rate(cell, name) for cell in found)
-        for name, found in sorted(
-            by_anomaly.items(),
-            key=lambda item: (
-                not anomalies.get_anomaly_definition(item[0]).loss,
-                anomalies.severity_sort_key(item[0]),
-            ),
-        )
-    ]
-    proven = [cell for cell in cells if not cell.found and cell.is_conclusive]
-    if proven:
-        runs = min(cell.verdicts["valid"] for cell in proven)
+    """Return the clauses that follow a configuration's name: the anomalies that it shows, losses first, then
+    the nemeses under which it shows none, and then those that are inconclusive.
+    """
+
+    def is_loss(name: str) -> bool:
+        return anomalies.get_anomaly_definition(name).loss
+
+    parts = []
+    names = dict.fromkeys(name for cell in cells for name in cell.found)
+    for name in sorted(names, key=lambda name: (not is_loss(name), anomalies.severity_sort_key(name))):
+        rates = ", ".join(_format_anomaly_rate(cell, name) for cell in cells if name in cell.found)
+        parts.append(f"loses data ({name}) {rates}" if is_loss(name) else f"shows {name} {rates}")
+
+    if clean := [cell for cell in cells if not cell.found and cell.is_conclusive]:
+        runs = min(cell.verdicts["valid"] for cell in clean)
         parts.append(
-            f"shows no anomaly {describe_faults(', '.join(cell.nemesis for cell in proven))} "
+            f"shows no anomaly {describe_faults(', '.join(cell.nemesis for cell in clean))} "
             f"({runs} valid run{'s' * (runs != 1)} or more each: at {CONFIDENCE:.0%} confidence, "
             f"fewer than {anomaly_rate_bound(runs):.0%} of such runs would show one)"
         )
-    parts += [
-        f"is inconclusive under {cell.nemesis} ({explain_doubt(cell)})"
-        for cell in cells
-        if not cell.is_conclusive
-    ]
+
+    for cell in cells:
+        if not cell.is_conclusive:
+            parts.append(f"is inconclusive under {cell.nemesis} ({explain_doubt(cell)})")
     return "; ".join(parts)
 
 

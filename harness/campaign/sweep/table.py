@@ -76,8 +76,11 @@ class Table:
             # If the sweep was copied or moved, the stored path names a run of the original.
             if row["dir"]:
                 row["dir"] = str(self.run_root / Path(row["dir"]).name)
+
         self._stored = len(self._rows) if self._path.exists() else 0
+        """How many of the rows are in the file."""
         self._exported: int | None = None
+        """How many of them are in the Parquet files, or None before the first export."""
         self._changed: set[int] = set()
         """The positions of the rows that have changed since their export."""
         self._clock = clock
@@ -133,11 +136,13 @@ class Table:
         return frozenset(RunCoordinates(row["row"], row["nemesis"], row["seed"]) for row in self._rows)
 
     def _read_file(self) -> list[dict[str, Any]]:
+        """Return the rows of the file's complete lines. Raises `UserError` if one of them is damaged."""
         try:
             lines, _ = json_lines.read_lines(self._path)
         except OSError as error:
             raise UserError(f"cannot read {self._path}: {error.strerror}") from None
         self._stored_bytes = len(lines)
+
         rows = []
         for number, line in enumerate(lines.splitlines(), start=1):
             try:
@@ -171,6 +176,7 @@ class Table:
         return [empty | row for part in parts for row in parquet.ParquetFile(part).read().to_pylist()]
 
     def _export(self) -> None:
+        """Bring the Parquet files up to date: rewrite those that are stale, and add one for the new rows."""
         from pyarrow import parquet
 
         parts = sorted(self._folder.glob(PARTS))
@@ -185,6 +191,7 @@ class Table:
                     _write_part(part, self._rows[start:end])
             self._exported = end
             self._changed.clear()
+
         if self._exported < len(self._rows):
             self._folder.mkdir(exist_ok=True)
             _write_part(self._folder / f"part-{len(parts):06}.parquet", self._rows[self._exported :])
@@ -202,12 +209,13 @@ def _write_part(path: Path, rows: list[dict[str, Any]]) -> None:
 
 
 def _flatten_impact(row: dict[str, Any]) -> dict[str, Any]:
+    """Return the values of `IMPACT_COLUMNS` for a row, as far as its run measured them."""
     if not row.get("impact"):
         return {name: dict(row[name]) for name in VALUES if row.get(name)}
     impact = msgspec.convert(row["impact"], Impact)
     columns: dict[str, Any] = {
-        "latency_ms": {each.operation: each.median_ms for each in impact.latencies},
-        "measures": {each.name: each.value for each in impact.measures},
+        "latency_ms": {latency.operation: latency.median_ms for latency in impact.latencies},
+        "measures": {measure.name: measure.value for measure in impact.measures},
     }
     if impact.loss:
         lost_s = impact.loss.longest_at_most_s or impact.loss.longest_s
@@ -232,10 +240,14 @@ def _build_arrow_schema(arrow: Any) -> Any:
 
 
 def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, Any]:
-    affected = {f.name: sum(g.affected for g in run.anomalies if g.name == f.name) for f in run.anomalies}
+    """Return a run's row of `runs.jsonl`. It has all of `COLUMNS`, and the optional keys that apply."""
+    # A run can have several findings with one name, such as crashes with different signatures.
+    affected: dict[str, int] = {}
     blamed: dict[str, list[str | None]] = {}
-    for each in run.anomalies:
-        blamed.setdefault(each.name, []).extend(each.settings or [None])
+    for finding in run.anomalies:
+        affected[finding.name] = affected.get(finding.name, 0) + finding.affected
+        blamed.setdefault(finding.name, []).extend(finding.settings or [None])
+
     failovers = run.tested.failovers if run.tested else None
     return {
         "row": place.row,
@@ -245,7 +257,7 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "reason": run.reason,
         "anomalies": list(affected),
         "affected": affected,
-        **({"blamed": blamed} if any(each.settings for each in run.anomalies) else {}),
+        **({"blamed": blamed} if any(finding.settings for finding in run.anomalies) else {}),
         "acknowledged": run.measures.acknowledged,
         "available": run.measures.available,
         "p50_ms": run.measures.p50_ms,
@@ -261,7 +273,7 @@ def _convert_run_to_table_row(place: RunCoordinates, run: RunLine) -> dict[str, 
         "unproven": list(run.unproven or ()),
         **({"unconfirmed": list(run.unconfirmed)} if run.unconfirmed else {}),
         **({"untested": failovers.untested} if failovers and failovers.untested else {}),
-        **({"failovers_s": [each.seconds for each in failovers.takeovers]} if failovers else {}),
+        **({"failovers_s": [t.seconds for t in failovers.takeovers]} if failovers else {}),
         **({"unfenced": True} if failovers and any(t.is_unfenced for t in failovers.takeovers) else {}),
         "servers_struck": _list_struck_servers(run),
         "impact": msgspec.to_builtins(run.impact or None),
