@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import msgspec
 
 DATA = "data"
+REPLICATION_FACTOR = "replication.factor"
+"""The usual name of the setting that says how many nodes store each key or partition."""
 BACKGROUND_WEIGHT = 0.25
 """The relative weight of faults at nodes that no client talks to, whose failures are mostly masked."""
 
@@ -39,6 +42,15 @@ class ReplicatedLog(msgspec.Struct, frozen=True):
     @property
     def followers(self) -> str:
         return f"followers({self.name})" if self.reports_followers else f"all-{self.leader}"
+
+
+def read_replication_factor(config: Mapping[str, Any], default: int) -> int:
+    """Return the setting `replication.factor`, or `default` if the system has none.
+
+    Code that has the system calls `System.get_replication_factor` instead.
+    """
+    factor = config.get(REPLICATION_FACTOR)
+    return default if factor is None else int(factor)
 
 
 def choose_log(logs: Sequence[ReplicatedLog], rng: random.Random) -> ReplicatedLog:

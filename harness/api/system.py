@@ -136,6 +136,12 @@ class System(
         """Return the capabilities that the system provides with this configuration."""
         return self.capabilities
 
+    def speaks_kafka(self, config: Mapping[str, Any]) -> bool:
+        """Return True if a driver reaches the system with Kafka's protocol. By default, that is assumed of a
+        log that has the setting `acks`.
+        """
+        return "log" in self.capabilities and "acks" in config
+
     async def verify_capabilities(self, cluster: Cluster, capabilities: frozenset[str]) -> None:
         """Raise `UserError` if the ready cluster lacks one of the capabilities that the workload needs."""
         return

@@ -23,7 +23,7 @@ from .features.roles import RoleTracker
 from .features.variations import Variation
 from .injection.error_response import ErrorInjector
 from .injection.request_delay import RequestMatcher
-from .logs import ReplicatedLog
+from .logs import REPLICATION_FACTOR, ReplicatedLog, read_replication_factor
 from .node import Address, NodeEvent
 from .permitted_anomalies import Cost, Strain
 from .settings import Scope, Value
@@ -130,9 +130,15 @@ class Configuration:
         """Return the workload that uses the settings of these names, or an empty string for the default."""
         return ""
 
+    def get_replication_factor(self, config: Mapping[str, Any], default: int) -> int:
+        """Return how many nodes store each key or partition, or `default` if `config` does not say. Override
+        this if the setting is not called `replication.factor`.
+        """
+        return read_replication_factor(config, default)
+
     def count_needed_nodes(self, given: Mapping[str, Any]) -> int:
         """Return the fewest nodes that the given settings need, or 0. They have not been validated yet."""
-        factor = str(given.get("replication.factor", ""))
+        factor = str(given.get(REPLICATION_FACTOR, ""))
         return int(factor) if factor.isdecimal() and len(factor) < 3 else 0
 
     def get_pace(self, given: Mapping[str, Any]) -> Pace:
@@ -419,6 +425,10 @@ class Observation:
     """The read-only nodes that have been seen to serve reads, and must therefore answer the final ones."""
     reports_leaders: bool = True
     """False if the leaders of `subjects` are only inferred from which nodes accept writes."""
+    reports_serving_nodes: bool = False
+    """True if the nodes' events show which node served an operation, so that explanations need not add the
+    node that the client contacted. Not inherited, because a subclass may have other nodes and clients.
+    """
 
     def list_shards(self) -> Sequence[str]:
         """Return the shards of the running cluster, if it has several and `find_shard` knows their keys."""

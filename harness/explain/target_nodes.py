@@ -8,21 +8,24 @@ from collections.abc import Mapping
 
 import msgspec
 
+from ..api import registry
+from ..api.errors import UserError
 from ..api.history.history import History
 from ..api.results import Anomaly, Result, TimelineEntry
+from ..api.system import System
 
 MAX_PAIRS_IN_SUMMARY = 3
-SELF_REPORTING = ("broker", "quorum")
-"""The systems whose explanations name the serving nodes already, from the nodes' own events."""
 
 
-def annotate_target_nodes(result: Result, history: History) -> Result:
+def annotate_target_nodes(result: Result, history: History, system: str = "") -> Result:
+    """Add the node that each cited operation was sent to, unless the named system reports that itself."""
     shown = {moment.op for found in result.anomalies for moment in found.story if moment.op is not None}
     if not shown:
         return result
     asked = history.get_contacted_nodes(shown)
-    if not asked:
+    if not asked or _reports_serving_nodes(system):
         return result
+
     # A bare number would be mistaken for a value or a process.
     asked = {index: f"node {node}" if node.isdecimal() else node for index, node in asked.items()}
     processes = {op.index: op.process for op in history.ops if op.index in asked}
@@ -35,6 +38,17 @@ def annotate_target_nodes(result: Result, history: History) -> Result:
         for found in result.anomalies
     )
     return msgspec.structs.replace(result, anomalies=anomalies)
+
+
+def _reports_serving_nodes(name: str) -> bool:
+    # Checking a stored run must not execute an adapter file, and its system may no longer be installed.
+    if name not in registry.list_names("systems"):
+        return False
+    try:
+        system: System = registry.load("systems", name)
+    except UserError:
+        return False
+    return "reports_serving_nodes" in vars(type(system)) and system.reports_serving_nodes
 
 
 def _describe_targets(found: Anomaly, asked: Mapping[int, str], processes: Mapping[int, object]) -> str:

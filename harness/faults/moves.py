@@ -16,7 +16,7 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 
 from ..api.durations import LogRange, get_timeouts
-from ..api.logs import ReplicatedLog, choose_log
+from ..api.logs import ReplicatedLog, choose_log, read_replication_factor
 from ..api.schedule import Condition, Fault
 from ..api.topology import PROGRAM, Topology
 
@@ -184,7 +184,7 @@ class _Builder:
         servers = [node for node in topology.founders if node.role != PROGRAM] or topology.founders
         self._servers = f"{servers[0].role}s"
         server_count = sum(node.role == servers[0].role for node in servers)
-        replicas = (self._log and self._log.replicas) or config.get("replication.factor", server_count)
+        replicas = (self._log and self._log.replicas) or read_replication_factor(config, server_count)
         self._replicas = 3 if self._log in internal else min(server_count, replicas)
 
         # A fault on links needs nodes at their other end.

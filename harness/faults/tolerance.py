@@ -37,7 +37,7 @@ class Tolerance:
         self._system = system
         self._config = config
         self._nodes = [node.name for node in topology.nodes if node.role not in ("controller", PROGRAM)]
-        self._replicas = int(config.get("replication.factor", sum(not n.spare for n in topology.nodes)))
+        self._node_count = len(topology.founders)
         self._is_deliberate = False
 
     def get_limit(self, kinds: Collection[str]) -> int | None:
@@ -45,7 +45,8 @@ class Tolerance:
         without_power = self._find_limit("without_power")
         if set(kinds) <= {"power"}:
             return without_power
-        return self._find_limit("without_disk") or without_power or max(1, (self._replicas - 1) // 2)
+        replicas = self._system.get_replication_factor(self._config, self._node_count)
+        return self._find_limit("without_disk") or without_power or max(1, (replicas - 1) // 2)
 
     def _find_limit(self, field: str) -> int | None:
         """Return the largest value of a `Strain` field at which the settings permit no more than at 1."""

@@ -88,7 +88,7 @@ class DriverSelfTest(AdapterSelfTest):
         if self._capability == "transactions":
             await self._clients[0].prepare()
         if self._capability == "log":
-            factor = self._config["replication.factor"]
+            factor = self._driven.get_replication_factor(self._config, 1)
             await self._clients[0].create_topic(TOPIC, partitions=1, replication_factor=factor)
             self._clients = [_Topic(client) for client in self._clients]
         found = [await self._check_write_then_read()]

@@ -12,6 +12,7 @@ PROCESS_PATTERN = re.compile(r"process \S+")
 BAR_WIDTH = 40
 RANDOM_KILL_COUNTS = (0, 0, 0, 1, 1, 2)
 ISOLATED_BACKENDS = frozenset({"docker", "ssh"})
+SELF_REPORTING = ("broker", "quorum")
 BACKENDS_WITH_LOGS = ("local", "docker")
 FORMER_BEHAVIOUR = {"app.adaptive.wait": False}
 LEADER_SELECTOR = "leader(orders/0)"

@@ -80,6 +80,7 @@ class BrokerSystem(KafkaSystem):
     situation_requires: Mapping[str, str] = REQUIRES
     steps: Mapping[str, str] = STEPS
     declared_events = find_event_classes_in_module(events)
+    reports_serving_nodes = True
 
     explored_settings: Mapping[str, Sequence[Value]] = {
         "broker.heartbeat.interval.ms": (500, 500, 500, 200),

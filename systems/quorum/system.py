@@ -73,6 +73,7 @@ class QuorumSystem(System):
     reached_with: Mapping[str, str] = REACHED_WITH
     steps: Mapping[str, str] = STEPS
     declared_events = find_event_classes_in_module(events)
+    reports_serving_nodes = True
 
     @property
     def message_kinds(self) -> frozenset[str]:

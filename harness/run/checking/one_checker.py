@@ -17,7 +17,7 @@ from ...api.results import (
     Verdict,
 )
 from ...explain.guard import explaining
-from ...explain.target_nodes import SELF_REPORTING, annotate_target_nodes
+from ...explain.target_nodes import annotate_target_nodes
 from ...histories.normalize.booleans import separate_booleans
 from ...histories.normalize.conventions import normalize_history
 from ...histories.normalize.numbers_as_text import compares_strictly
@@ -56,9 +56,8 @@ def run_checker_safely(
         problems.append(Problem(f"{name}: {reason}", trace, code="checker-error"))
         return Result(checker=name, verdict=Verdict.UNKNOWN, reason=reason)
 
-    if context.system not in SELF_REPORTING:
-        with explaining(warnings):
-            result = annotate_target_nodes(result, history)
+    with explaining(warnings):
+        result = annotate_target_nodes(result, history, context.system)
     return result
 
 

@@ -22,6 +22,7 @@ from ...api.diagnosis.blame import count_max_nodes_powered_off
 from ...api.diagnosis.symptoms import list_possible_causes
 from ...api.failures import CHECKERS
 from ...api.history.history import History
+from ...api.logs import read_replication_factor
 from ...api.permitted_anomalies import Cost
 from ...api.results import Anomaly, Blame, Result, UnsafeSetting
 from ...drivers.command import LIBRDKAFKA
@@ -120,7 +121,7 @@ def _list_stated_costs(config: Mapping[str, Any], faults: History) -> Iterator[C
     kinds = {op.f for op in faults.ops if op.type in ("ok", "info")}
     durability, replication = get_stated(config, DURABILITY), get_stated(config, REPLICATION)
     # A majority of synchronous replicas must lose power before a write can be lost.
-    copies = int(config.get("replication.factor", 2 if replication == "synchronous" else 1))
+    copies = read_replication_factor(config, 2 if replication == "synchronous" else 1)
     has_lost_cache = durability == "write" and 2 * count_max_nodes_powered_off(faults) > copies
     has_lost_memory = durability == "memory" and not kinds.isdisjoint(("kill", "stop", "power"))
     if has_lost_cache or has_lost_memory:

@@ -102,7 +102,7 @@ def _choose_core(plan: Plan, members: Sequence[str]) -> frozenset[str]:
     chosen = [*topology.clients, *topology.service_names]
     for role in list_node_roles(topology):
         names = [node.name for node in topology.with_role(role) if node.name in members]
-        copies = min(len(names), int(plan.spec.config.get("replication.factor", len(names))))
+        copies = min(len(names), plan.system.get_replication_factor(plan.spec.config, len(names)))
         spared = max(0, copies - 1) // 2
         chosen += rng.sample(names, len(names) - spared)
     return frozenset(chosen)

@@ -27,7 +27,7 @@ def add_expiries(
         str(party): tuple(topology.clients[slot] for slot in own) for party, own in slots.items() if own
     }
 
-    has_replicas = len(topology.founders) > 1 and int(config.get("replication.factor", 2)) > 1
+    has_replicas = len(topology.founders) > 1 and system.get_replication_factor(config, 2) > 1
     used = workload.get_required_capabilities(config)
     expiries = tuple(
         expiry

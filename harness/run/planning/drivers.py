@@ -105,7 +105,7 @@ def _check_protocol(spec: Spec, system: System, required: frozenset[str], config
     """
     problem = f"workload '{spec.workload}' cannot run on system '{spec.system}'"
     needs_kafka = not KAFKA.isdisjoint(required)
-    is_kafka = "acks" in config and "log" in system.capabilities
+    is_kafka = system.speaks_kafka(config)
     if needs_kafka and not is_kafka:
         raise UserError(f"{problem}: pass --system broker or --system kafka")
     if is_kafka and not needs_kafka and not required <= system.capabilities:

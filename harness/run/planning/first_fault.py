@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ...api.fault_kind import get_fault_kind
+from ...api.logs import read_replication_factor
 from ...api.schedule import Fault, Schedule
 from ...api.selectors import may_select_clients
 from ...api.topology import Topology
@@ -14,25 +15,30 @@ MAX_DRAWS = 20
 
 
 def draw_starting_at_data(
-    draw: Callable[[], Schedule], topology: Topology, config: Mapping[str, Any]
+    draw: Callable[[], Schedule],
+    topology: Topology,
+    config: Mapping[str, Any],
+    get_factor: Callable[[Mapping[str, Any], int], int] = read_replication_factor,
 ) -> Schedule:
-    """Draw schedules until the first fault of one strikes a node that holds data, or that node's links."""
+    """Draw schedules until the first fault of one strikes a node that holds data, or that node's links.
+
+    `get_factor` is the system's `get_replication_factor`.
+    """
+    node_count = len(topology.data_nodes)
+    replicas = get_factor(config, node_count) or node_count
+    has_empty_nodes = bool(topology.client_logs) and node_count > replicas
     for _ in range(MAX_DRAWS):
         schedule = draw()
-        if not schedule.faults or _strikes_data(schedule.faults[0], topology, config):
+        if not schedule.faults or _strikes_data(schedule.faults[0], topology, has_empty_nodes):
             break
     return schedule
 
 
-def _strikes_data(fault: Fault, topology: Topology, config: Mapping[str, Any]) -> bool:
+def _strikes_data(fault: Fault, topology: Topology, has_empty_nodes: bool) -> bool:
     kind, selector = get_fault_kind(fault.kind), fault.selector
     controllers = ("controller", *(log.leader for log in topology.logs if not log.serves_clients))
     if kind.only_arms or selector in controllers:
         return False
     if may_select_clients(selector, topology):
         return kind.aimed_at == "links"
-    nodes = topology.data_nodes
-    may_be_empty = bool(topology.client_logs) and len(nodes) > int(
-        config.get("replication.factor") or len(nodes)
-    )
-    return not (may_be_empty and selector == f"one-of({nodes[0].role}s)")
+    return not (has_empty_nodes and selector == f"one-of({topology.data_nodes[0].role}s)")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from ...api.config.nemesis_settings import FAILOVER, FAILOVER_TIMEOUT, FAILOVER_TRIAL
 from ...api.durations import get_failover_ms
+from ...api.logs import read_replication_factor
 from ...api.schedule import BEFORE_CRASH, Condition, Fault, Schedule
 from ...api.selectors import may_select_clients
 from ...api.topology import Topology
@@ -21,7 +22,12 @@ once, and one without clients has none to lose.
 """
 
 
-def hold_until_failover(schedule: Schedule, topology: Topology, config: Mapping[str, Any]) -> Schedule:
+def hold_until_failover(
+    schedule: Schedule,
+    topology: Topology,
+    config: Mapping[str, Any],
+    get_factor: Callable[[Mapping[str, Any], int], int] = read_replication_factor,
+) -> Schedule:
     """Return the schedule with the end condition `failover` on its long faults at servers, and on the
     longest one at a leader. Brief faults stay brief, because a quick return finds other bugs.
 
@@ -29,9 +35,11 @@ def hold_until_failover(schedule: Schedule, topology: Topology, config: Mapping[
 
     If the failover is slower than assumed, the gaps are too short as well, and faults that were meant to be
     separate would take away a majority. Each later group of faults therefore starts with `rejoined`.
+
+    `get_factor` is the system's `get_replication_factor`.
     """
     limit_ms = config.get(FAILOVER_TIMEOUT.name)
-    can_fail_over = len(topology.data_nodes) > 1 and config.get("replication.factor") != 1
+    can_fail_over = len(topology.data_nodes) > 1 and get_factor(config, len(topology.data_nodes)) != 1
     if not limit_ms or not can_fail_over or config.get(FAILOVER_TRIAL.name) == "promote":
         return schedule
     held, trial = _choose_held_faults(schedule, topology, config)

@@ -214,14 +214,15 @@ class FaultPlanner(msgspec.Struct, frozen=True):
 
         if self.workload.has_scenarios:  # The subject is an application, and not the servers' data.
             return draw()
+        get_factor = self.system.get_replication_factor
         is_aimed = nemesis.starts_at_data and self.config.get(AT_DATA.name)
-        schedule = draw_starting_at_data(draw, seen, self.config) if is_aimed else draw()
+        schedule = draw_starting_at_data(draw, seen, self.config, get_factor) if is_aimed else draw()
         if nemesis.crashes_in_flight and self._may_cut_before_crashes():
             schedule = add_cuts_before_crashes(
                 schedule, seen, self.config, seed, has_peer_traffic=self.system.has_peer_traffic
             )
         if nemesis.awaits_failover:
-            schedule = hold_until_failover(schedule, self.topology, self.config)
+            schedule = hold_until_failover(schedule, self.topology, self.config, get_factor)
         return schedule
 
     def _may_cut_before_crashes(self) -> bool:

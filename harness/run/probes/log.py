@@ -106,7 +106,7 @@ class LogProbe:
     async def _create_topic(self) -> None:
         test, log = self._test, self._connect(WRITER)
         brokers = sum(not node.spare for node in test.topology.with_role("broker") or test.topology.nodes)
-        factor = int(test.config.get("replication.factor", min(3, brokers)))
+        factor = test.system.get_replication_factor(test.config, min(3, brokers))
         used = {name.rpartition("/")[0] for name in test.topology.subjects.get("leader", ())}
         async with asyncio.timeout(test.config["setup.timeout.ms"] / 1000):
             if isinstance(log, MirroredTopics):
