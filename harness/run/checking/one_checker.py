@@ -58,7 +58,7 @@ def run_checker_safely(
 
     with explaining(warnings):
         result = annotate_target_nodes(result, history, context.system)
-    return result
+    return result  # noqa: RET504  # If `explaining` swallows an exception, this is the checker's own result.
 
 
 def normalize_history_for_checker(

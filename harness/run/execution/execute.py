@@ -159,6 +159,7 @@ def _execute(
     on_tick: Callable[[TickedInjector], None] | None,
     ends_early: EndsEarly | None,
 ) -> tuple[Path | None, History, Recording]:
+    """Create the run directory and run the plan. Return the directory, the history and the recording."""
     folder = None if root is None else store.create_run_directory(root, plan.spec, plan.schedule)
     if folder is not None and begun is not None:
         begun(folder)
@@ -377,6 +378,10 @@ def _run_plan_on_backend(
     on_tick: Callable[[TickedInjector], None] | None = None,
     ends_early: EndsEarly | None = None,
 ) -> History:
+    """Run all phases in the backend's event loop, and return the history. An interrupt or an error other than
+    `UserError` is recorded as a problem, so that the history so far can still be checked.
+    """
+    # The writer needs the cluster's clock, so the runner creates it once the backend has made the cluster.
     writers: list[HistoryWriter] = []
     events = None if folder is None else store.EventWriter(folder)
 
@@ -421,11 +426,10 @@ def _run_plan_on_backend(
     except UserError:
         raise
     except KeyboardInterrupt:
-        recording.problems.append(
-            Problem("interrupted before the cluster started")
-            if is_preparing()
-            else Problem("interrupted twice: the run was aborted before the data was read back for checking")
-        )
+        reason = "interrupted twice: the run was aborted before the data was read back for checking"
+        if is_preparing():
+            reason = "interrupted before the cluster started"
+        recording.problems.append(Problem(reason))
         interrupt.requested = True
     except Exception as error:
         trace = "".join(traceback.format_exception(error))
@@ -440,6 +444,7 @@ def _run_plan_on_backend(
             plan.workload.release_resources()
         except Exception as error:
             recording.cleanup.append(f"teardown failed: {type(error).__name__}: {error}")
+
     if not writers:
         # The run ended before its first operation, but every stored run has a history.
         create_history_writer(lambda: 0).close()
