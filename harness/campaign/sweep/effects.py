@@ -10,11 +10,12 @@ from ...api import anomalies
 from ...api.impact import END_TO_END
 from ...api.text.formatting import format_count
 from .cells import Cell
-from .figures import IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
+from .figures import FAILED, IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
 from .phrases import get_meaning, sort_anomalies
 
 MIN_SLOWDOWN_MS = 100
-FAILURES = f" failures{IN_FAULTS}"
+FAILURES = (FAILED, FAILED + IN_FAULTS)
+"""A cell has the first if its runs had no faults, and otherwise the second."""
 LATENCY = " latency"
 STALE_READS = "stale reads"
 
@@ -117,7 +118,8 @@ def _list_stops(cell: Cell) -> Iterator[Effect]:
 
 
 def _list_failed_requests(cell: Cell) -> Iterator[Effect]:
-    for name, figure in _list_own_figures(cell, FAILURES):
+    shares = (share for suffix in FAILURES for share in _list_own_figures(cell, suffix))
+    for name, figure in shares:
         # A result that never arrives is a loss or a stop.
         if figure.high and name != END_TO_END:
             percent = round(figure.high, 0 if figure.high >= 10 else 1)
@@ -163,7 +165,7 @@ def is_measured(cell: Cell, harm: Harm, subject: str) -> bool:
     if harm is Harm.STOP:
         return STOPS[subject] in cell.figures
     if harm is Harm.FAILED:
-        return subject + FAILURES in cell.figures
+        return any(subject + suffix in cell.figures for suffix in FAILURES)
     return cell.is_conclusive
 
 

@@ -21,10 +21,14 @@ TOTALS = {"write outage": WRITE_OUTAGE, "read outage": READ_OUTAGE}
 STOPS = {subject: f"{subject} stopped" for subject in ("writes", "reads", "output")}
 """The total time for which the worst partition stopped during the worst fault."""
 IN_FAULTS = " in faults"
+FAILED = " failures"
+"""The end of the name of an operation's failed share in a run without faults."""
 MIN_DIFFERENCE = 0.1
 """The share by which two figures must differ. The range of a few seeds can be narrow by chance."""
 MAX_MARGIN_S = 1.5
 """An outage whose bounds are further apart is shown with both. Shorter gaps are within a probe's pace."""
+RESUME_S, RESUME_SHARE = 3, 0.25
+"""Service has resumed with the end of a fault if it took at most this long, or this share of the fault."""
 SLOWDOWN = 2
 """The factor by which a latency must rise during faults to get a column of its own."""
 
@@ -213,14 +217,18 @@ def _list_stops(impact: Impact) -> Iterator[tuple[str, Figure]]:
 
 def _measure_stop(stop: Downtime, span: FaultSpan) -> Figure:
     low, high = stop.seconds, stop.at_most_s
+    fault_s = span.end_s - span.start_s
+    outlasts = stop.until_healed and low > 2 * fault_s
+    # A stop that goes on well beyond the fault has not lasted "until the fault ends".
+    ends_with_fault = stop.until_healed and low <= fault_s + max(RESUME_S, RESUME_SHARE * fault_s)
     return _single(
         "detail",
         "s",
         low,
         at_least=_is_vague(low, high),
         at_most=high,
-        until_healed=stop.until_healed,
-        outlasts=stop.until_healed and low > 2 * (span.end_s - span.start_s),
+        until_healed=ends_with_fault or outlasts,
+        outlasts=outlasts,
     )
 
 
@@ -245,9 +253,14 @@ def _measure_longest(outage: Outage, faults: Sequence[FaultSpan]) -> Figure:
 
 
 def _list_details(impact: Impact) -> Iterator[tuple[str, Figure]]:
-    """Yield the 99th percentiles, and each operation's figures during the fault that was worst for them."""
+    """Yield the 99th percentiles, and each operation's figures during the fault that was worst for them.
+
+    A run without faults gets its failed shares instead.
+    """
     for latency in impact.latencies:
         yield f"{latency.operation} p99", _single("detail", "ms", latency.p99_ms)
+        if not impact.faults and latency.failed_share is not None:
+            yield f"{latency.operation}{FAILED}", _single("detail", "%", 100 * latency.failed_share)
     worst: dict[tuple[str, str], float] = {}
     for latency in (latency for fault in impact.faults for latency in fault.latencies):
         values = {}

@@ -102,6 +102,33 @@ def test_latency_is_compared_without_a_fault():
     assert line.startswith("With x=2, a send takes 7.7 ms without a fault.\n  With x=1, a send takes 6.2 ms.")
 
 
+def test_requests_that_fail_without_a_fault_are_shown():
+    def fail(share):
+        sends = Latency(operation="send", median_ms=1, p99_ms=1, samples=9, failed_share=share)
+        return msgspec.structs.replace(
+            run(), impact=msgspec.structs.replace(run().impact, latencies=(sends,))
+        )
+
+    comparison = compare(calm=[fail(0.61), fail(0)])
+    assert (
+        comparison.answer()[0]
+        == "With x=1, 61 % of sends failed without a fault.\n  With x=2, no send failed."
+    )
+    assert comparison.build_table()[1][1].startswith("61 % of sends failed; send 1.0 ms")
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"),
+    [
+        (24, "until the fault ends (24.0 s)"),
+        (32, "for 32.0 s"),
+        (41, "for 41.0 s, mostly after the fault"),
+    ],
+)
+def test_a_stop_beyond_the_fault_of_20_seconds_does_not_end_with_it(seconds, text):
+    assert compare(killed=[struck(seconds, until_healed=True)]).build_table()[1][1] == f"writes stop {text}"
+
+
 def test_an_inconclusive_row_is_never_called_safe():
     unknown = struck(verdict=Verdict.UNKNOWN, reason="nothing was read back")
     comparison = compare(killed=[struck(lost=5), unknown])
