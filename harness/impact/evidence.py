@@ -56,19 +56,23 @@ def collect_evidence(
         own = _collect_own_work(history, context, unexcused, span)
         backlogs, unmeasured = _replace_probes(probed, own, missing)
 
-    samples = [*sample_requests(requests), *probed.samples]
-    if outputs:
-        samples.insert(0, _sample_inputs(outputs["output"], probing if workload.result_topics else None))
-
     # An output that stops is an outage too, unless the consumers are slow on purpose.
-    if outputs and not workload.slow_consumers:
+    inputs = outputs.get("output")
+    if inputs and not workload.slow_consumers:
         first_fault = min((start for start, _ in faults), default=span.end)
-        outputs["output"] = omit_start_up(outputs["output"], first_fault)
-        backlogs |= outputs
+        started = omit_start_up(inputs, first_fault)
+        backlogs |= outputs | {"output": started}
+        # In a short run, the inputs that waited for the consumers to start would decide the median latency.
+        pairs = zip(inputs.waits, started.waits, strict=True)
+        inputs = inputs._replace(waits=[wait for wait, shortened in pairs if wait == shortened])
         if "reads" in missing:
             # The output shows whether records are delivered, without the consumers' pauses.
             backlogs.pop("reads", None)
             unmeasured.pop("reads", None)
+
+    samples = [*sample_requests(requests), *probed.samples]
+    if inputs:
+        samples.insert(0, _sample_inputs(inputs, probing if workload.result_topics else None))
 
     stalls, longest_waits = _measure_waits(unexcused, backlogs, probed, probing, faults, span)
 

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from ...api.bugs.hazards import UnshownHazard
+from ...api.impact import END_TO_END
 from ...api.standard_failures import NO_FAULT, StandardFailure
 from ...api.text.formatting import format_count
 from .cells import Cell
@@ -29,6 +30,8 @@ MARGINS: Mapping[Harm, tuple[float, float]] = {
 """The factor, and the amount in the effect's unit, by which one row must exceed another. Two runs take
 different courses whatever the setting does, so less may be chance.
 """
+END_TO_END_MARGIN = (1.5, 0.5)
+"""The time from an input to its result varies more, since it includes the wait for a consumer's turn."""
 
 
 class Trial(NamedTuple):
@@ -78,7 +81,7 @@ class Contrast:
         if all(effect and effect.is_endless for effect in self.by_row.values()):
             return 0
         least = min(effect.high for effect in self.by_row.values() if effect)
-        factor, amount = MARGINS[worst.harm]
+        factor, amount = END_TO_END_MARGIN if worst.subject == END_TO_END else MARGINS[worst.harm]
         return worst.low - least if worst.low > max(factor * least, least + amount) else 0
 
 

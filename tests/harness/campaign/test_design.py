@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.api.standard_failures import NO_FAULT
 from chaos_harness.harness.campaign.sweep.design import choose_options, count_search_seeds, plan_failures
 from chaos_harness.harness.campaign.sweep.experiment import list_ignored_settings
 from chaos_harness.harness.campaign.sweep.failures import apply_failure, list_failures
@@ -138,6 +139,15 @@ def test_a_hung_consumer_stops_its_partition_until_it_is_evicted():
     """It hangs for 15 s. The others learn of the rebalance at their next heartbeat, within 3 s."""
     stops = measure_stops("consumer hung", "group", {"max.poll.interval.ms": 5_000})
     assert 5 <= stops["reads stopped"].median <= 10
+
+
+@pytest.mark.long
+def test_a_groups_latency_leaves_out_its_start():
+    spec = Spec(
+        workload="group", settings={"group.initial.rebalance.delay.ms": 6_000, "final.contract": False}
+    )
+    impact = execute_spec(apply_failure(spec, NO_FAULT), root=None).result.impact
+    assert summarize_impacts([impact])["end-to-end latency"].median < 1_000
 
 
 def test_a_file_with_one_standard_failure_runs_it_once():

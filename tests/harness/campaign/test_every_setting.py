@@ -57,6 +57,8 @@ def list_values(setting, default):
         return [not default]
     if isinstance(default, str):
         return TEXTS[setting.name]
+    if setting.name.endswith(("replication.factor", "min.isr")) and not default:
+        return [1, 2]  # More replicas than brokers would be an outage by itself.
     if not 0 < default < UNLIMITED:
         return [1_000_000 if "bytes" in setting.name or "quota" in setting.name else 1_000, 50, 2]
     return [type(default)(default * factor) for factor in (0.5, 2) if default * factor >= 1] + [0]

@@ -102,6 +102,16 @@ def test_latency_is_compared_without_a_fault():
     assert line.startswith("With x=2, a send takes 7.7 ms without a fault.\n  With x=1, a send takes 6.2 ms.")
 
 
+@pytest.mark.parametrize(("ms", "differs"), [(630, False), (900, True)])
+def test_a_consumers_pace_is_no_difference_in_the_time_from_input_to_result(ms, differs):
+    def take(ms):
+        latency = Latency(operation="end-to-end", median_ms=ms, p99_ms=ms, samples=9)
+        impact = msgspec.structs.replace(run().impact, latencies=(latency,))
+        return msgspec.structs.replace(run(), impact=impact)
+
+    assert ("from input to result" in compare(calm=[take(ms), take(540)]).answer()[0]) is differs
+
+
 def test_requests_that_fail_without_a_fault_are_shown():
     def fail(share):
         sends = Latency(operation="send", median_ms=1, p99_ms=1, samples=9, failed_share=share)
