@@ -35,6 +35,8 @@ TEXTS = {
     "client.datacenter": ["dc1"],
 }
 """Values of the settings that are free text."""
+STOPPING = {"quota.producer.default=50", "quota.consumer.default=50"}
+"""The values that stop the service by themselves. A quota of 50 bytes a second is less than one request."""
 UNLIMITED = 2**31 - 1
 IN_CI = {("quorum", "write.quorum")}
 CASES = [
@@ -100,7 +102,7 @@ def test_a_study_of_the_setting_is_consistent(system, setting, tmp_path):
     print(matrix.rows[1].name, matrix.nemeses[1], answer, sep=" | ")
 
     for cell in result["cells"]:
-        if cell["nemesis"] == NO_FAULT.name:
+        if cell["nemesis"] == NO_FAULT.name and cell["row"] not in STOPPING:
             assert not any(cell["figures"].get(name, {}).get("high") for name in STOPS.values()), table
     for seconds in re.findall(r"(?:for|ends \() ?([\d.]+) s", answer):
         assert any(abs(float(seconds) - float(shown)) <= 1.5 for shown in re.findall(r"\d+\.\d", table))
