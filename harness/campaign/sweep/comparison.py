@@ -72,6 +72,8 @@ class Contrast:
         if len(self.by_row) == 1:
             return worst.high if worst.harm <= Harm.ANOMALY else 0
 
+        if worst.kind == (Harm.STOP, "output") and self._may_lack_inputs():
+            return 0
         if None in self.by_row.values():
             # An event that only some rows had is a fact, however rare. A measure may just be missing.
             is_slight = worst.harm is Harm.STOP and worst.high < MARGINS[Harm.STOP][1]
@@ -83,6 +85,18 @@ class Contrast:
         least = min(effect.high for effect in self.by_row.values() if effect)
         factor, amount = END_TO_END_MARGIN if worst.subject == END_TO_END else MARGINS[worst.harm]
         return worst.low - least if worst.low > max(factor * least, least + amount) else 0
+
+    def _may_lack_inputs(self) -> bool:
+        """Return True if a stop of writes can explain a row's shorter stop of the output.
+
+        No input arrives while writes stop, so it is chance whether one waits for its result then.
+        """
+
+        def get_ceiling(row: str) -> float:
+            kinds = ((Harm.STOP, "writes"), (Harm.STOP, "output"))
+            return sum(effect.high for effect in self.trial.effects[row] if effect.kind in kinds)
+
+        return self.worst.low <= min(map(get_ceiling, self.by_row)) + MARGINS[Harm.STOP][1]
 
 
 class Comparison:

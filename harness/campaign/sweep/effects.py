@@ -131,7 +131,9 @@ def _list_failed_requests(cell: Cell) -> Iterator[Effect]:
 def _list_latencies(cell: Cell) -> Iterator[Effect]:
     for name, figure in _list_own_figures(cell, LATENCY):
         time = figure.format_spread()
-        clause = f"{'the way from input to result' if name == END_TO_END else f'a {name}'} takes {time}"
+        article = "an" if name.startswith(tuple("aeiou")) else "a"
+        subject = "the way from input to result" if name == END_TO_END else f"{article} {name}"
+        clause = f"{subject} takes {time}"
         yield Effect(
             Harm.LATENCY, name, figure.low, figure.high, f"{name} {time}", clause, "it is not measured"
         )

@@ -82,15 +82,27 @@ def compare_fault(model: FaultSpan, real: Sequence[FaultSpan]) -> Iterator[Compa
         if predicted is None and measured is None and measure == MEASURES[-1]:
             continue  # Most workloads have no output.
         has_own_faults = measure == MEASURES[-1] and any(span.has_own_faults for span in (model, *real))
+        agrees = "unclear" if has_own_faults else check_agreement(predicted, measured, measure)
+        if agrees == "no" and measure == MEASURES[-1] and predicted is not None and measured is not None:
+            widened = _allow_for_writes(predicted, [model]), _allow_for_writes(measured, real)
+            agrees = "no" if check_agreement(*widened, measure) == "no" else "unclear"
         yield Comparison(
             fault=model.label,
             at_s=model.start_s,
             measure=measure,
             model=predicted,
             real=measured,
-            agrees="unclear" if has_own_faults else check_agreement(predicted, measured, measure),
+            agrees=agrees,
             has_own_faults=has_own_faults,
         )
+
+
+def _allow_for_writes(output: Bounds, spans: Sequence[FaultSpan]) -> Bounds:
+    """Return the bounds of the output's stop if inputs had kept arriving. None does while writes stop, so it
+    is chance whether one waits for its result then.
+    """
+    stops = [bounds.low for span in spans if (bounds := _read_figure(span, MEASURES[1])) is not None]
+    return output if output.high is None else Bounds(output.low, output.high + max(stops, default=0))
 
 
 def check_agreement(model: Bounds | None, real: Bounds | None, measure: str) -> Agreement:

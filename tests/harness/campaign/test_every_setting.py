@@ -35,8 +35,12 @@ TEXTS = {
     "client.datacenter": ["dc1"],
 }
 """Values of the settings that are free text."""
-STOPPING = {"quota.producer.default=50", "quota.consumer.default=50"}
-"""The values that stop the service by themselves. A quota of 50 bytes a second is less than one request."""
+STOPPING = {
+    "quota.producer.default=50": "50 bytes a second are less than one request",
+    "transaction.add.partitions=first": "the broker rejects writes to the other partitions",
+    "auto.offset.reset=none": "a new group has no offset to start from",
+}
+"""The values that stop the service by themselves, with their reasons."""
 UNLIMITED = 2**31 - 1
 IN_CI = {("quorum", "write.quorum")}
 CASES = [

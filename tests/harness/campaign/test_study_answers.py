@@ -97,6 +97,20 @@ def test_the_first_line(runs, text):
     assert compare(killed=runs).answer()[0].startswith(text)
 
 
+@pytest.mark.parametrize(
+    ("writes", "outputs", "differs"),
+    [(8, (9, 0), False), (30, (39, 15), False), (8, (40, 0), True), (0, (9, 0), True)],
+)
+def test_a_stop_of_writes_can_hide_one_of_the_output(writes, outputs, differs):
+    def stall(seconds):
+        line = struck(writes)
+        output = Outage(seconds, seconds, downtime=Downtime(seconds, seconds, False))
+        faults = (msgspec.structs.replace(line.impact.faults[0], output=output),)
+        return msgspec.structs.replace(line, impact=msgspec.structs.replace(line.impact, faults=faults))
+
+    assert ("output stops" in compare(killed=list(map(stall, outputs))).answer()[0]) is differs
+
+
 def test_latency_is_compared_without_a_fault():
     line, _ = compare(calm=[run(ms=6.2), run(ms=7.7)]).answer()
     assert line.startswith("With x=2, a send takes 7.7 ms without a fault.\n  With x=1, a send takes 6.2 ms.")
