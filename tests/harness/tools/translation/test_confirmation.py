@@ -167,7 +167,7 @@ def test_the_table_has_both_columns_and_omits_what_cost_nothing():
         ([make_span(9, output_s=9)], "agrees"),
         ([make_span(9, output_s=9, has_own_faults=True)], "unclear"),
         ([make_span(9)], "unclear"),
-        ([make_span(9, output_s=0)], "unclear"),  # No input arrived while the writes stopped.
+        ([make_span(9, output_s=1)], "unclear"),  # No input arrived while the writes stopped.
         ([make_span(9, output_s=40)], "differs"),
         ([], "not compared"),
     ],
