@@ -72,7 +72,7 @@ def list_values(setting, default):
 
 def plan_study(system, setting, rng):
     """Return the study of the first value that chaos accepts."""
-    [row] = combination_rows({setting.name: ["default"]})
+    [row] = combination_rows({setting.name: [str(setting.default)]})
     chosen = {"system": system, **choose_options({"system": system}, [row])}
     base = Matrix(name="study", nemeses=(), rows=(), seeds=1, rate=10, **chosen)
     default = resolve_plan(apply_failure(base.to_run_spec(), NO_FAULT)).spec.config[setting.name]
