@@ -228,7 +228,7 @@ class RestoreOldFile(Corruption):
     befell = "{who} had a file replaced with an old copy"
 
     def get_lead_time_ms(self, params: Mapping[str, Any]) -> float:
-        return float(AGE.read(params))
+        return float(params.get(AGE.name, AGE.default))
 
     async def anticipate(self, fault: ActiveFault) -> None:
         for node in self.select_targets(fault):
