@@ -205,7 +205,8 @@ def test_crashed_consumer_stops_the_output_and_keeps_its_records_in_the_latency(
     impact = measure(probe(), build([*events, *crash], faults=()), "group")
     assert impact.reads.longest_s == pytest.approx(15, abs=0.3) and impact.writes.longest_s == 0
     assert [row.label for row in impact.unprovoked] == [OWN_FAULT]
-    assert (impact.latencies[0].samples, impact.latencies[0].p99_ms > 14_000) == (5 * END, True)
+    # Only the first record is left out, because it waited for the consumer's start.
+    assert (impact.latencies[0].samples, impact.latencies[0].p99_ms > 14_000) == (5 * END - 1, True)
 
 
 @pytest.mark.parametrize(("target", "seconds"), [("client-1", 10), ("n1", 0)])
