@@ -2,10 +2,10 @@
 
     python benchmarks/standard_failures.py [WORKLOAD...] [--failure NAME] [--out DIRECTORY] [--only run|store]
 
-Kafka gets the test that `chaos replay RUN --system kafka` builds. The first run of each failure on a calm
-machine counts, and its figures go to docs/reference/standard_failures.jsonl. A failure that has such a run in
-DIRECTORY is not run again, so repeat the command until it reports nothing left. The figures are always
-computed again, from a new simulation and a new check of Kafka's run.
+Kafka gets the test that `chaos replay RUN --system kafka` builds, with one controller. The first run of each
+failure on a calm machine counts, and its figures go to docs/reference/standard_failures.jsonl. A failure that
+has such a run in DIRECTORY is not run again, so repeat the command until it reports nothing left. The figures
+are always computed again, from a new simulation and a new check of Kafka's run.
 """
 
 from __future__ import annotations
@@ -38,7 +38,9 @@ def run_on_kafka(spec: Spec, directory: Path) -> None:
     model = execute_spec(spec, root=directory / "model")
     assert model.folder is not None
     plan = resolve_plan(model.spec)
-    confirmation = plan_confirmation(model.folder, plan, system="kafka", backend="local", overrides={})
+    # A power loss would get three controllers. Six JVMs that start at once overload two cores by themselves.
+    overrides = {"kafka.controllers": 1}
+    confirmation = plan_confirmation(model.folder, plan, system="kafka", backend="local", overrides=overrides)
     with sample_load() as loads:
         real = execute_spec(confirmation.spec, root=directory / "kafka")
     if real.result.interrupted:
