@@ -1,6 +1,7 @@
 """Runs each standard failure on the bundled broker and on Apache Kafka (`make failures-real`).
 
-    python benchmarks/standard_failures.py [WORKLOAD...] [--failure NAME] [--out DIRECTORY] [--only run|store]
+    PYTHONHASHSEED=0 python benchmarks/standard_failures.py [WORKLOAD...] [--failure NAME] [--out DIRECTORY]
+        [--only run|store]
 
 Kafka gets the test that `chaos replay RUN --system kafka` builds, with one controller. The first run of each
 failure on a calm machine counts, and its figures go to docs/reference/standard_failures.jsonl. A failure that

@@ -54,7 +54,7 @@ class LimitCheck(msgspec.Struct, frozen=True):
 
 
 class _Figure(NamedTuple):
-    """What one run measured, and why the bounds may differ."""
+    """The measured bounds of one run, and why they may differ."""
 
     seed: int
     bounds: Bounds

@@ -120,7 +120,7 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     impact: Impact | msgspec.UnsetType = msgspec.UNSET
     """The loss, the outages and the latency."""
     held: str | msgspec.UnsetType = msgspec.UNSET
-    """What held in a valid run, in the words of its first checker."""
+    """The guarantee that held in a valid run, in the words of its first checker."""
     other_loss: Loss | msgspec.UnsetType = msgspec.UNSET
     """If the seed ran with probes and without, the loss in the run that `impact.loss` does not describe."""
 

@@ -160,13 +160,13 @@ class RunResult(msgspec.Struct, kw_only=True):
     not_shown: tuple[UnshownHazard, ...] | msgspec.UnsetType = msgspec.UNSET
     """The anomalies that the settings permit, but that the run did not show."""
     held: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
-    """What held in a valid run, in words, by checker. A checker that tested too little has no entry."""
+    """The guarantee that held in a valid run, by checker. One that tested too little has no entry."""
     examined: tuple[int, str] | msgspec.UnsetType = msgspec.UNSET
     """How much the first checker examined, with its unit in the singular, such as (987, "input")."""
 
     @property
     def main_claim(self) -> str:
-        """What held according to the first checker, which is the workload's own, or an empty string."""
+        """The claim of the first checker, which is the workload's own, or an empty string."""
         is_proven = self.verdict is Verdict.VALID and not (self.unread_because or self.unchecked)
         return self.held.get(self.results[0].checker, "") if self.held and is_proven else ""
 
