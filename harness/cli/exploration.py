@@ -24,7 +24,7 @@ from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
 from ..api.failures import PROVOKED_BY
 from ..api.probes import without_probes
-from ..api.results import Anomaly, Blame, Verdict
+from ..api.results import Anomaly, Blame, Verdict, list_violations
 from ..api.spec import Spec
 from ..api.text.formatting import MAX_NAMES, format_count, shorten_path
 from ..campaign.coverage import describe_how_to_reach
@@ -38,11 +38,13 @@ from ..run.checking.signatures import (
     has_signatures,
     list_search_signatures,
     list_signatures,
+    may_be_accepted_stale_read,
     narrow_signature,
 )
 from ..run.checking.situations import select_situations_of_workload
 from ..run.outcome import Outcome, load_stored_run_outcome
 from ..run.planning.config_parsing import parse_duration_ms
+from ..run.stored.reproduction import Reproduction
 from ..tools.explore.branching.start import find_reason_against_branching, run_branching_search
 from ..tools.explore.causes import MAX_CAUSES, abbreviate_names
 from ..tools.explore.cells import NO_FAILOVER
@@ -206,8 +208,7 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     by_run: dict[str | None, list[str]] = {}
     for finding, folder in exploration.found:
         by_run.setdefault(folder, []).append(finding.name)
-    parts = (part for found in by_run.values() for part in abbreviate_names(found).split(", "))
-    names = ", ".join(dict.fromkeys(parts))
+    names = abbreviate_names(*by_run.values())
     # "Found duplicate in 4 runs" would read as four hits.
     result = f"found {names} after {scope}" if names else f"found no anomaly in {scope}"
     if exploration.interrupted:
@@ -299,6 +300,18 @@ def _format_counts(counts: dict[str, int]) -> str:
     return ", ".join(f"{name} ×{count}" for name, count in counts.items())
 
 
+def _describe_control(reproduction: Reproduction, finding: Finding, stored: Outcome | None) -> list[str]:
+    """Return what the run without faults says about a finding.
+
+    That run accepts the stale reads that need no fault, so it cannot tell whether a read was one of them.
+    """
+    if stored and reproduction.control == "passed":
+        alike = [found for found in list_violations(stored.result.results) if found.name == finding.name]
+        if alike and all(may_be_accepted_stale_read(found, stored.spec) for found in alike):
+            return ["not blamed: the read may only be stale, and stale reads need no fault on this server"]
+    return reproduction.describe_control()
+
+
 def _list_details(exploration: Exploration, number: int) -> Details:
     """Return the labelled lines that describe a finding, in the terminal and on the page."""
     finding, folder = exploration.found[number]
@@ -320,7 +333,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         label = "steps" if reproduction.is_minimal else "ran"
         lines += [(label, line) for line in reproduction.describe_steps()]
         lines = [*lines, ("hits", reproduction.describe_hit_rate())]
-        lines += [("fault", sentence) for sentence in reproduction.describe_control()]
+        lines += [("fault", sentence) for sentence in _describe_control(reproduction, finding, stored)]
         command = "report --markdown" if reproduction.is_minimal else "shrink"
     if exploration.strategy == "branch" and folder and not _load_reduced_run(Path(folder)):
         lines += [("steps", "not reduced completely, so some faults may be unnecessary")]

@@ -99,6 +99,14 @@ def covers(pattern: str, signature: str) -> bool:
     return any(fnmatchcase(name, wanted) for name in names) and includes_kinds(faults | damage, needed)
 
 
+def may_be_accepted_stale_read(anomaly: Anomaly, spec: Spec) -> bool:
+    """Return True if a possible loss may only be a stale read, which `spec` accepts without any fault."""
+    if not anomaly.data.get(MAY_BE_LOSS):
+        return False
+    stale = f"nonlinearizable:{spec.workload}.stale-read"
+    return any(covers(pattern, stale) or STALE_READ.fullmatch(pattern) for pattern in spec.accept)
+
+
 def _only_arms(kind: str) -> bool:
     """Return True if the effect of this kind of fault is recorded as another kind."""
     return kind in fault_kinds() and fault_kinds()[kind].only_arms

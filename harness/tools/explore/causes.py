@@ -55,10 +55,19 @@ def find_proof_ns(anomaly: Anomaly, history: History, failures: Iterable[Failure
     return max([history.ops[max(indices)].time, *ends])
 
 
-def abbreviate_names(names: Iterable[str]) -> str:
-    """Join the names of anomalies. One bug can have twenty, of which the most severe then stands for all."""
-    distinct = list(dict.fromkeys(names))
-    if len(distinct) <= MAX_NAMES:
-        return ", ".join(distinct)
-    worst = min(distinct, key=lambda name: severity_sort_key(name.partition(":")[0]))
-    return f"{worst} and {len(distinct) - 1} more"
+def abbreviate_names(*runs: Iterable[str]) -> str:
+    """Join the names of the anomalies of some runs, each name once.
+
+    One bug can have twenty names, of which the most severe then stands for all in its run.
+    """
+    shown: dict[str, None] = {}
+    found: set[str] = set()
+    for run in runs:
+        names = list(dict.fromkeys(run))
+        found.update(names)
+        if len(names) > MAX_NAMES:
+            names = [min(names, key=lambda name: severity_sort_key(name.partition(":")[0]))]
+        shown |= dict.fromkeys(names)
+
+    hidden = len(found) - len(shown)
+    return ", ".join(shown) + (f" and {hidden} more" if hidden else "")

@@ -2,8 +2,15 @@
 
 import pytest
 
+from chaos_harness.harness.api.failures import MAY_BE_LOSS
+from chaos_harness.harness.api.results import Anomaly, Result, Verdict
+from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.cli.exploration import report_exploration
+from chaos_harness.harness.campaign.runs import Finding
+from chaos_harness.harness.cli.exploration import format_verdict, report_exploration, write_reports
+from chaos_harness.harness.run.checking.result import RunResult
+from chaos_harness.harness.run.stored import store
+from chaos_harness.harness.run.stored.reproduction import Reproduction
 from chaos_harness.harness.tools.explore.journal import SearchJournal
 from chaos_harness.harness.tools.explore.results import Exploration
 
@@ -29,6 +36,38 @@ from chaos_harness.harness.tools.explore.results import Exploration
 def test_last_line_is_the_verdict(capsys, fields, code, verdict):
     assert report_exploration(Exploration(**fields), Spec(), as_json=False) == code
     assert capsys.readouterr().out.splitlines()[-1].startswith(verdict)
+
+
+def test_verdict_names_each_anomaly_once():
+    cycles = [(Finding(name, 1, ""), "first") for name in ("G0", "G1b", "lost-write", "G1c", "G2-item")]
+    found = [*cycles, (Finding("lost-write", 1, ""), "second"), (Finding("G0", 1, ""), "third")]
+    verdict = format_verdict(Exploration(runs=3, found=found))
+    assert verdict == "invalid: found lost-write, G0 and 3 more after 3 runs (0 s)"
+
+
+@pytest.mark.parametrize(
+    ("may_be_loss", "accept", "is_blamed"),
+    [
+        (True, "nonlinearizable:register.stale-read", False),
+        (True, "ryw-violation:register", False),
+        (True, "nonlinearizable:register.stale-read@pause", True),
+        (False, "nonlinearizable:register.stale-read", True),
+    ],
+)
+def test_fault_is_not_blamed_for_a_read_that_may_only_be_stale(tmp_path, may_be_loss, accept, is_blamed):
+    spec = Spec(system="quorum", workload="register", accept=(accept,))
+    folder = store.create_run_directory(tmp_path, spec, Schedule(()))
+    anomaly = Anomaly(name="nonlinearizable", summary="", ops=(), data={MAY_BE_LOSS: may_be_loss})
+    result = Result(checker="linearizable", verdict=Verdict.INVALID, anomalies=(anomaly,))
+    store.write_result(folder, RunResult(verdict=Verdict.INVALID, results=(result,)))
+    exploration = Exploration(
+        strategy="enumerate",
+        found=[(Finding(anomaly.name, 1, ""), str(folder))],
+        reproductions=[Reproduction(anomaly.name, [["kill the leader"]], runs=2, hits=1, control="passed")],
+    )
+    [(_, _, details)], _ = write_reports(exploration, spec, None)
+    expected = "a short run without faults did not show" if is_blamed else "not blamed: the read may only be"
+    assert dict(details)["fault"].startswith(expected)
 
 
 def test_unreached_situations_fit_the_test(capsys):
