@@ -23,7 +23,7 @@ from ...campaign.runs import Finding
 from ...files.atomic_write import write_atomically
 from ...run.secrets import mask_secrets_in_spec
 from .causes import abbreviate_names
-from .cells import CALM, Cell
+from .cells import BUSY, CALM, Cell
 from .omissions import Draft, Entry, Omission, find_omission
 from .results import WrittenSuite
 from .suite_survey import SuiteSurvey
@@ -149,6 +149,8 @@ def _list_gaps(survey: SuiteSurvey) -> Iterator[str]:
     """Yield what the search itself has left out."""
     for cell in (each for each in survey.cells.values() if each.status == "not run" and each.reason):
         yield f"{cell.workload}, which cannot run: {cell.reason.splitlines()[0].rstrip('.')}"
+    if survey.predates_busy_kills:
+        yield f"{BUSY}, which the release that began this search lacks: continue it with --resume"
     faults = {fault for _, fault in survey.cells}
     if "power" not in faults:
         yield "power losses, which this machine or backend cannot inject (see `chaos doctor`)"

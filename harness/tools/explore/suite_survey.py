@@ -15,6 +15,7 @@ from ...api.settings import Value
 from ...api.spec import Spec
 from ...campaign.definition import ISOLATION as CHECKED_MODEL
 from ...campaign.engine import Budget
+from ...campaign.journal import hash_run_spec_and_chaos_version
 from ...run.planning.plan import resolve_plan
 from .cells import BUSY, BUSY_CONTROL, CALM, CONTROL, FAILOVERS, FAULTLESS, Cell
 from .omissions import STORAGE, Draft, Omission, Request, Row, Settings, draft_suite, request_control
@@ -25,6 +26,8 @@ from .triggers import Options, select_own
 from .variants import get_fixed_settings
 
 WEAKER_LEVELS = ("snapshot-isolation", "read-committed")
+FORMER_SERIES = ("0.12", "0.13")
+"""The releases whose short runs lack `busy-kills` and the workload `storage`."""
 
 
 class SuiteSurvey(Survey):
@@ -49,6 +52,7 @@ class SuiteSurvey(Survey):
             for name in self._specs
         }
         self._may_skip_checks = FINAL_CONTRACT.name not in spec.settings
+        self._former_searches = {hash_run_spec_and_chaos_version(spec, series) for series in FORMER_SERIES}
 
     def draft(self) -> Draft:
         """Return the suite that follows from the runs so far."""
@@ -57,9 +61,25 @@ class SuiteSurvey(Survey):
             name: Row(list(row), self._list_choices(name, avoided), self._relatives[name])
             for name, row in self._specs.items()
         }
+        if self.predates_busy_kills:
+            rows.pop(STORAGE, None)
+            rows = {
+                name: row._replace(faults=[fault for fault in row.faults if fault != BUSY])
+                for name, row in rows.items()
+            }
         draft = draft_suite(rows, self.list_judged())
         draft.omissions[:0] = self._list_turned_off(draft)
         return draft
+
+    @property
+    def predates_busy_kills(self) -> bool:
+        """True if all runs come from the journal of a release without `busy-kills` and `storage`.
+
+        A suite which that release has confirmed stays confirmed, until the search makes another run.
+        """
+        has_busy_kills = any(fault == BUSY for _, fault in self.cells)
+        is_former = all(run.search in self._former_searches for run in self.records)
+        return has_busy_kills and bool(self.records) and is_former
 
     def count_possible_runs(self) -> int:
         draft = self.draft()

@@ -11,6 +11,7 @@ from chaos_harness.harness.api.generators import is_unthrottled
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.engine import Budget
+from chaos_harness.harness.campaign.journal import hash_run_spec_and_chaos_version
 from chaos_harness.harness.campaign.runs import Finding
 from chaos_harness.harness.cli.exploration import write_reports
 from chaos_harness.harness.run.planning.plan import resolve_plan
@@ -224,6 +225,27 @@ def test_port_conflict_leaves_the_suite_whole_until_a_resumed_search_confirms_it
     assert list_names() >= whole
     assert (exploration.suite.is_confirmed, exploration.list_untested()) == (True, [])
     assert ("register", "kill") not in {job.cell.place for job in resumed.jobs}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("protocol", ["redis", "kafka"])
+def test_suite_of_0_13_stays_confirmed_until_its_search_continues(tmp_path, protocol):
+    adapter = f'protocol = "{protocol}"'
+    today = Server(tmp_path, lambda *_: None, adapter)
+    search = hash_run_spec_and_chaos_version(today.spec, "0.13")
+    runs = [run for run in today.survey.records if run.workload != "storage" and run.fault != BUSY]
+    journal = [replace(run, search=search) for run in runs]
+
+    survey = SuiteSurvey(today.spec, {}, Budget(1000), tmp_path, None)
+    for run in journal:
+        survey.apply(run)
+    assert write_suite(survey, today.path).is_confirmed
+    assert "# Not tested: busy-kills" in today.path.read_text()
+
+    resumed = Server(tmp_path, lambda *_: None, adapter, journal=journal)
+    assert resumed.summarize().suite.is_confirmed
+    assert any(test.name.endswith("under busy-kills") for test in load_suite(resumed.path).tests)
+    assert "# Not tested: busy-kills" not in resumed.path.read_text()
 
 
 @pytest.mark.long
