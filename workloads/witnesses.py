@@ -9,6 +9,9 @@ See docs/developers/workloads.md, "How damage can be hidden".
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from ..harness.api.settings import Scope
 from ..harness.api.workload import Test
 
@@ -22,6 +25,13 @@ WITNESS_SHARE = Scope("workload")(
 )
 
 
+def is_witness(position: int, config: Mapping[str, Any], scale: float = 1.0) -> bool:
+    """Return True if the identity at a position may retire. Witnesses are evenly spaced."""
+    # Without the setting, behave as the releases before it did (see former_defaults.toml).
+    share = float(config.get(WITNESS_SHARE.name, 0)) * scale
+    return int((position + 1) * share) > int(position * share)
+
+
 class Witnesses:
     """Decides when the identities at some numbered positions, such as pipelines, retire.
 
@@ -33,17 +43,15 @@ class Witnesses:
         """`scale` reduces the share, for identities that cannot be replaced. `only_at_heals` is for keys that
         are deleted: a value can only reappear if its key stays in use from before a fault into it.
         """
-        # Without the setting, behave as the releases before it did (see former_defaults.toml).
-        self._share = float(test.config.get(WITNESS_SHARE.name, 0)) * scale
+        self._config, self._scale = test.config, scale
         self._count_fault_events = test.count_heals if only_at_heals else test.count_fault_events
         self._used_at: dict[int, int] = {}
         self.exempt = test.fault_subjects
         """The keys and partitions that must not retire, because a fault aims at their traffic."""
 
     def includes(self, position: int) -> bool:
-        """Return True if the position is a witness and a fault has begun. Witnesses are evenly spaced."""
-        is_chosen = int((position + 1) * self._share) > int(position * self._share)
-        return is_chosen and self._count_fault_events() > 0
+        """Return True if the position is a witness and a fault has begun."""
+        return is_witness(position, self._config, self._scale) and self._count_fault_events() > 0
 
     def is_due(self, position: int) -> bool:
         """Return True if the position is a witness, and a fault began or ended since the last call for it."""

@@ -180,6 +180,10 @@ class Workload(ABC):
         """Return the value of the input from which a record of `result_topics` was made."""
         return result
 
+    def list_retiring_partitions(self, config: Mapping[str, Any]) -> Collection[str]:
+        """Return the partitions that the workload may stop using during a run, which is then no outage."""
+        return ()
+
     def list_probed_capabilities(self, config: Mapping[str, Any]) -> Collection[str]:
         """Return the client interfaces that the probes may use to measure outages."""
         return {*self.get_required_capabilities(config), *filter(None, [self.alternative])}

@@ -53,7 +53,8 @@ def collect_evidence(
     backlogs, unmeasured = dict(probed.backlogs), dict(probed.unmeasured)
     missing = [name for name in REQUEST_KINDS if name not in backlogs and unmeasured.get(name) != NO_READS]
     if missing:
-        own = _collect_own_work(history, context, unexcused, span)
+        retiring = frozenset(workload.list_retiring_partitions(context.config))
+        own = _collect_own_work(history, context, unexcused, span, retiring)
         backlogs, unmeasured = _replace_probes(probed, own, missing)
 
     # An output that stops is an outage too, unless the consumers are slow on purpose.
@@ -98,12 +99,12 @@ def get_kinds(context: CheckContext) -> Mapping[str, str]:
 
 
 def _collect_own_work(
-    history: History, context: CheckContext, requests: Sequence[Request], span: Span
+    history: History, context: CheckContext, requests: Sequence[Request], span: Span, retiring: frozenset[str]
 ) -> Evidence:
     """Return the evidence of the workload's requests. Where it polls instead of reading, each new record
     shows that reads were served, which bounds their outages only from above.
     """
-    evidence, kinds = collect_requests(requests, span), get_kinds(context)
+    evidence, kinds = collect_requests(requests, span, retiring), get_kinds(context)
     if evidence.unmeasured.get("reads") != NO_READS:
         return evidence
     if not any(kinds.get(op.f) == POLL or op.f == "transfer" for op in history.operations):
@@ -116,7 +117,8 @@ def _collect_own_work(
     if not deliveries:
         why = "there were no probes, and the workload received no record"
         return evidence._replace(unmeasured={**evidence.unmeasured, "reads": why})
-    return evidence._replace(backlogs={**evidence.backlogs, "reads": Backlog(deliveries, span)})
+    reads = Backlog(deliveries, span, retiring=retiring)
+    return evidence._replace(backlogs={**evidence.backlogs, "reads": reads})
 
 
 def _replace_probes(

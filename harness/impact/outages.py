@@ -31,6 +31,8 @@ class Backlog(NamedTuple):
     """True for the results of inputs. Otherwise the work is a sample, between which an outage could begin."""
     calm_since: int | None = None
     """The time from which no fault was active. If it is known, a gap is followed past the end of `span`."""
+    retiring: frozenset[str] = frozenset()
+    """The units that the workload may stop using. Each is observed only until its last work completes."""
 
 
 class Gap(NamedTuple):
@@ -70,6 +72,7 @@ def find_gaps(backlog: Backlog) -> list[Gap]:
         Gap(unit, possible, proven, possible.end == backlog.span.end, backlog.is_output, peers)
         for unit, waits in units.items()
         for possible, proven in _find_gaps(waits, backlog, pauses)
+        if not (unit in backlog.retiring and _is_complete(waits, possible.start))
     )
     return [_follow(gap, units[gap.unit], backlog) if gap.is_unfinished else gap for gap in gaps]
 
@@ -111,6 +114,12 @@ def _group_by_unit(backlog: Backlog) -> dict[str, list[Wait]]:
         if wait.start < backlog.span.end:
             units.setdefault(wait.unit, []).append(wait)
     return units
+
+
+def _is_complete(waits: Sequence[Wait], time: int) -> bool:
+    """Return True if the last of some work, in order of its starts, has completed by `time`."""
+    done = waits[-1].done
+    return done is not None and done <= time
 
 
 def _follow(gap: Gap, waits: Iterable[Wait], backlog: Backlog) -> Gap:

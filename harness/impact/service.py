@@ -122,18 +122,32 @@ def collect_probes(probing: Probing, has_output: bool) -> Evidence:
     return Evidence(span, backlogs, (reads, Samples("probe write", probing.writes)), probing.unmeasured)
 
 
-def collect_requests(requests: Sequence[Request], span: Span) -> Evidence:
-    """Return the evidence of a workload's own requests, for a history without probes."""
+def collect_requests(
+    requests: Sequence[Request], span: Span, retiring: frozenset[str] = frozenset()
+) -> Evidence:
+    """Return the evidence of a workload's own requests, for a history without probes. `retiring` has the
+    partitions that the workload may stop using.
+    """
     backlogs, unmeasured = {}, {}
     for name, kind in REQUEST_KINDS.items():
-        waits = [request.wait for request in requests if request.kind == kind]
+        waits = [_get_wait(request, retiring) for request in requests if request.kind == kind]
         if any(wait.done is not None for wait in waits):
-            backlogs[name] = Backlog(waits, span)
+            backlogs[name] = Backlog(waits, span, retiring=retiring)
         elif kind == READ and not waits:
             unmeasured[name] = NO_READS
         else:
             unmeasured[name] = f"there were no probes, and no {kind} of the workload succeeded"
     return Evidence(span, backlogs, (), unmeasured)
+
+
+def _get_wait(request: Request, retiring: frozenset[str]) -> Wait:
+    """Return the wait of a request. One that times out normally waits until a later one succeeds, but a
+    retired partition gets no later one.
+    """
+    wait, completion = request.wait, request.operation.completion
+    if wait.unit in retiring and wait.done is None and completion is not None:
+        return replace(wait, withdrawn=completion.time)
+    return wait
 
 
 def sample_requests(requests: Iterable[Request]) -> list[Samples]:

@@ -12,6 +12,7 @@ IN_CI = {
     ("eos", "partition", 500),
     ("group", "none", 500),
     ("txn", "kill", 500),
+    ("rebalance-storm", "partition", 0),  # A partition retires.
     ("produce", "kill", 0),
     ("register", "partition", 0),
 }

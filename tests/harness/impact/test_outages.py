@@ -92,8 +92,8 @@ def probe(respond=lambda now, unit: now + 0.002, units="a", **fields):
     return Probing(0, ns(END), waits, waits, **fields)
 
 
-def measure(probing, history=None, workload="produce", interval=500):
-    config = {"probe.interval.ms": interval}
+def measure(probing, history=None, workload="produce", interval=500, settings=None):
+    config = {"probe.interval.ms": interval, **(settings or {})}
     context = CheckContext(
         workload=workload, config=config, probing=probing, main_end_ns=ns(END), concurrency=4
     )

@@ -184,3 +184,36 @@ def test_single_shard_is_trusted_only_if_one_node_leads_the_others(nodes, leader
     protocol = RedisProtocol()
     protocol.shards = (Shard(tuple(nodes), tuple(leaders)),)
     assert protocol.probes_all_shards(SimpleNamespace(members=tuple(nodes))) == is_known
+
+
+def send_until_retired(partition, last_send):
+    """Send to four partitions, of which one gets its last record at 11 s. `last_send` is that send's end and
+    outcome.
+    """
+    events = call(4, "send", 11, *last_send, key=f"events/{partition}", value="last")
+    for process in range(5, 20 * END):
+        now, number = process / 20, process % 4
+        if number != partition or now < 11:
+            events += call(process, "send", now, now + 0.002, key=f"events/{number}", value=str(process))
+    return build(events)
+
+
+def measure_group(history, share=0.5):
+    settings = {"group.partitions": 4, "group.grow.to": 0, "witness.share": share}
+    return measure(None, history, "group", interval=0, settings=settings)
+
+
+def test_retired_partition_is_observed_until_its_last_write():
+    impact = measure_group(send_until_retired(3, (14, "ok")))
+    assert impact.writes.bounds == pytest.approx((3, 3.05), abs=0.01)
+    assert [check(impact, max_write_outage=limit) for limit in (2, 4)] == ["invalid", "valid"]
+
+
+@pytest.mark.parametrize(("partition", "share"), [(2, 0.5), (3, 0)])
+def test_silence_of_a_partition_that_cannot_retire_has_no_upper_bound(partition, share):
+    assert measure_group(send_until_retired(partition, (14, "ok")), share).writes.bounds == (3, None)
+
+
+@pytest.mark.parametrize("outcome", ["fail", "info"])
+def test_partition_that_retires_during_its_outage_is_down_at_least_until_then(outcome):
+    assert measure_group(send_until_retired(3, (14, outcome))).writes.bounds == (3, None)

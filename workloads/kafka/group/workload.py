@@ -45,7 +45,7 @@ from ....harness.api.settings import Setting, Value
 from ....harness.api.topology import Topology
 from ....harness.api.workload import Client, Invocation, Test
 from ...metrics import get_metrics
-from ...witnesses import Witnesses
+from ...witnesses import Witnesses, is_witness
 from ..measures import measure_lag
 from ..operations.add_partitions import GrowingSends, PartitionAdder
 from ..operations.committed_offsets import CommittedOffsetQueries, CommittedOffsets
@@ -66,6 +66,8 @@ TOPIC = "events"
 EFFECTS = "effects"
 GROUP = "workers"
 SEND_SHARE = 0.6
+WITNESS_SCALE = 0.5
+"""No new partition takes the place of one that retires, so fewer are witnesses."""
 
 
 class Group(ReadsLogBack):
@@ -122,6 +124,10 @@ class Group(ReadsLogBack):
             "leader": tuple(str(p) for p in _list_partitions_of_events_topic(config)),
             "group-coordinator": (GROUP,),
         }
+
+    def list_retiring_partitions(self, config: Mapping[str, Any]) -> list[str]:
+        partitions = enumerate(_list_partitions_of_events_topic(config))
+        return [str(name) for number, name in partitions if is_witness(number, config, WITNESS_SCALE)]
 
     async def setup(self, test: Test) -> None:
         if test.concurrency < 3:
@@ -207,8 +213,8 @@ class Group(ReadsLogBack):
         feeders = _get_producer_workers(test.concurrency, test.config)
         partitions = int(test.config["group.partitions"])
         most = _get_final_partition_count(test.config)
-        # No new partition takes the place of one that retires, so fewer are witnesses.
-        self._records = GrowingSends(TOPIC, partitions, grow_to=most, witnesses=Witnesses(test, scale=0.5))
+        witnesses = Witnesses(test, scale=WITNESS_SCALE)
+        self._records = GrowingSends(TOPIC, partitions, grow_to=most, witnesses=witnesses)
         self._sends = Rate(self._records, test.rate * SEND_SHARE)
         turns = Rate(Turns(self.get_member_failure_settings(test)), test.rate * (1 - SEND_SHARE))
         slots: dict[int, Generator] = dict.fromkeys(feeders, self._sends)
