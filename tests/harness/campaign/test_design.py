@@ -1,12 +1,14 @@
 """A study chooses its system and its workload, and gives every row the same standard failures."""
 
 import json
+from pathlib import Path
 
 import msgspec
 import pytest
 
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.standard_failures import NO_FAULT
+from chaos_harness.harness.campaign.engine import run_spec_with_each_seed
 from chaos_harness.harness.campaign.sweep.design import choose_options, count_search_seeds, plan_failures
 from chaos_harness.harness.campaign.sweep.experiment import list_ignored_settings
 from chaos_harness.harness.campaign.sweep.failures import apply_failure, list_failures
@@ -19,6 +21,7 @@ from chaos_harness.harness.campaign.sweep.matrix import (
 )
 from chaos_harness.harness.cli.output import describe_models
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.command_line import invoke
 
@@ -119,26 +122,33 @@ def test_a_site_is_selected_by_its_name(name, targets):
     assert list(kills[0].value["targets"]) == targets
 
 
-def measure_stops(name, workload, settings):
+def measure_impact(name, workload, settings, root):
     spec = Spec(workload=workload, settings={**settings, "final.contract": False})
     [failure] = [failure for failure in list_failures(spec, settings) if failure.name == name]
-    result = execute_spec(apply_failure(spec, failure), root=None).result
+    # A worker has a fixed hash seed, on which a simulated run depends.
+    [run] = run_spec_with_each_seed(apply_failure(spec, failure), [0], root=root, cores=1)
+    result = load_stored_run_outcome(Path(run.dir)).result
     assert result.verdict == "valid"
-    return summarize_impacts([result.impact])
+    return result.impact
 
 
 @pytest.mark.long
-def test_a_killed_producer_stops_the_output_only_until_its_transaction_times_out():
-    """To the timeout, add 0.7 s of hanging before the kill, the cleanup, and 2 s for the clients' polls."""
+def test_a_killed_producer_stops_the_output_only_until_its_transaction_times_out(tmp_path):
+    """To the timeout, add 0.7 s of hanging before the kill, and the cleanup.
+
+    The figure of a study also includes the brief stops that follow while the failure lasts.
+    """
     timeouts = {"transaction.timeout.ms": 6_000, CLEANUP_INTERVAL: 1_000}
-    assert 6 <= measure_stops("producer killed", "eos", timeouts)["output stopped"].median <= 9.7
+    impact = measure_impact("producer killed", "eos", timeouts, tmp_path)
+    assert 6 <= impact.faults[0].output.longest_s <= 7.7
+    assert 6 <= summarize_impacts([impact])["output stopped"].median <= 9.7
 
 
 @pytest.mark.long
-def test_a_hung_consumer_stops_its_partition_until_it_is_evicted():
+def test_a_hung_consumer_stops_its_partition_until_it_is_evicted(tmp_path):
     """It hangs for 15 s. The others learn of the rebalance at their next heartbeat, within 3 s."""
-    stops = measure_stops("consumer hung", "group", {"max.poll.interval.ms": 5_000})
-    assert 5 <= stops["reads stopped"].median <= 10
+    impact = measure_impact("consumer hung", "group", {"max.poll.interval.ms": 5_000}, tmp_path)
+    assert 5 <= summarize_impacts([impact])["reads stopped"].median <= 10
 
 
 @pytest.mark.long
