@@ -1,4 +1,4 @@
-"""Programs written against releases 0.2 to 0.13, and the data that they stored, still work."""
+"""Programs written against releases 0.2 to 0.14, and the data that they stored, still work."""
 
 import os
 import subprocess
@@ -49,7 +49,8 @@ def test_suite_of_programs_of_0_7():
 
 
 @pytest.mark.parametrize(
-    ("release", "checks"), [("0.8", 1), ("0.9", 1), ("0.10", 5), ("0.11", 4), ("0.12", 3), ("0.13", 3)]
+    ("release", "checks"),
+    [("0.8", 1), ("0.9", 1), ("0.10", 5), ("0.11", 4), ("0.12", 3), ("0.13", 3), ("0.14", 3)],
 )
 def test_stored_data(release, checks):
     assert run_checks(release, "stored")[-1] == f"0 of {checks} failed"
@@ -57,7 +58,8 @@ def test_stored_data(release, checks):
 
 @pytest.mark.campaign
 @pytest.mark.parametrize(
-    ("release", "checks"), [("0.8", 6), ("0.9", 7), ("0.10", 13), ("0.11", 11), ("0.12", 12), ("0.13", 9)]
+    ("release", "checks"),
+    [("0.8", 6), ("0.9", 7), ("0.10", 13), ("0.11", 11), ("0.12", 12), ("0.13", 9), ("0.14", 12)],
 )
 def test_programs(release, checks):
     assert run_checks(release)[-1] == f"0 of {checks} failed"

@@ -21,7 +21,7 @@ from .steps import Steps, list_fault_names
 Record = TypeVar("Record", bound=msgspec.Struct)
 
 LINE_START = b'{"search":'
-RESUMED_SERIES = ("0.13", "0.12", "0.11", "0.10", "0.9", "0.8", "0.7", "0.5", "0.4")
+RESUMED_SERIES = ("0.14", "0.13", "0.12", "0.11", "0.10", "0.9", "0.8", "0.7", "0.5", "0.4")
 """The earlier series whose journals resume. Release 0.6 wrote 0.5, and releases 0.4 and 0.5 wrote 0.4."""
 
 
