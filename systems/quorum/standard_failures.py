@@ -25,14 +25,17 @@ def choose_workload(settings: Collection[str]) -> str:
     return "convergence" if any(name.startswith(_REPAIR_SETTINGS) for name in settings) else "register"
 
 
-def list_sites(config: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
-    """Return the arguments of the selectors `datacenter` and `rack`, if the settings name any."""
-    locations = Replication.from_config(config).locations.values()
+def list_sites(config: Mapping[str, Any], nodes: Collection[str] = ()) -> dict[str, tuple[str, ...]]:
+    """Return the arguments of the selectors `datacenter` and `rack`, if the settings name any. Those of
+    the `nodes` that the settings omit are in the default rack.
+    """
+    replication = Replication.from_config(config)
+    locations = [replication.locate(node) for node in (*replication.locations, *nodes)]
     sites = {
         "datacenter": tuple(dict.fromkeys(location.datacenter for location in locations)),
         "rack": tuple(dict.fromkeys(f"{location.datacenter}/{location.rack}" for location in locations)),
     }
-    return sites if locations else {}
+    return sites if replication.locations else {}
 
 
 def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[StandardFailure]:
@@ -77,7 +80,7 @@ def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[Sta
 def _list_site_failures(
     topology: Topology, config: Mapping[str, Any], down_ms: int
 ) -> Iterator[StandardFailure]:
-    sites = list_sites(config)
+    sites = list_sites(config, [node.name for node in topology.founders])
     datacenters, racks = sites.get("datacenter", ()), sites.get("rack", ())
     if len(racks) > len(datacenters):
         yield _make_restart("rack lost", "when a rack is lost", "kill", f"rack({racks[0]})", down_ms)

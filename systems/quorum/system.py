@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -95,7 +96,7 @@ class QuorumSystem(System):
         return choose_workload(settings)
 
     def count_needed_nodes(self, given: Mapping[str, Any]) -> int:
-        located = str(given.get("ring.locations", "")).count("=")
+        located = max(map(int, re.findall(r"\bn(\d{1,3})=", str(given.get("ring.locations", "")))), default=0)
         return max(located, super().count_needed_nodes({**given, **self.get_dependent_defaults(given)}))
 
     def offers(self, config: Mapping[str, Any]) -> frozenset[str]:
