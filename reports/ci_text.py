@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from .account.suite import SuiteAccount, TestAccount
-from .advice import format_heading, list_lines, replace_control_characters
-from .terminal import format_failure, format_lines, get_width, wrap
+from .advice import replace_control_characters
+from .terminal import format_advice, format_failure, format_lines, get_width, wrap
 
 OUTCOME_WIDTH = 9
 MEASURED_WIDTH = 29
@@ -69,7 +69,5 @@ def _list_details(test: TestAccount) -> Iterator[str]:
         for block in format_failure(seed.failure) if seed.failure else ():
             yield from block
         yield from format_lines(seed.lines)
-    for entry in test.advice:
-        yield from wrap("  ", f"{format_heading(entry)}:")
-        yield from format_lines(list_lines(entry.advice), "    ")
+    yield from format_advice(test.advice)
     yield from format_lines(test.notes)

@@ -1,4 +1,7 @@
-"""Lays out the account of a run for a terminal. These functions return the text without printing it."""
+"""Lays out text for a terminal. These functions return the text without printing it.
+
+Every command has the shape of `format_answer`: the answer in one line, a table, and then labelled lines.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,10 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
+from ..harness.run.checking.advice import AdviceEntry
 from .account.build import build_account
 from .account.failure import explain_cause, list_steps
-from .account.model import Account, Cell, Failure, FaultRow, FaultTable, Price, Step
+from .account.model import Account, Cell, Failure, FaultRow, FaultTable, Price, Step, Table
 from .advice import LABEL_WIDTH, Line, format_heading, list_lines, replace_control_characters
 from .checklist import ChecklistRow, build_checklist_rows
 from .findings import split_summary
@@ -31,6 +35,9 @@ _UNBREAKABLE = re.compile(r"(--accept|--[\w-]+(?= \S+=)|\d(?= (?:m?s|%)(?!\w))) 
 _CI_COMMAND = re.compile(r"^ (?= *(?:::|##\[))")
 """The indentation of a line that a CI runner would take for a command."""
 
+Block = Table | Iterable[Line | str]
+"""A table, or labelled lines. A string among the lines is already laid out."""
+
 
 def format_run_summary(
     result: Mapping[str, Any],
@@ -44,25 +51,70 @@ def format_run_summary(
     return format_account(build_account(result, spec, report, verbose=verbose), colour=colour)
 
 
+def format_answer(
+    headline: str, *blocks: Block | None, scope: str = "", reasons: Iterable[Line] = (), colour: bool = False
+) -> str:
+    """Return the text of a command. Only commands and paths can be wider than `get_width()`.
+
+    `scope` follows the headline in parentheses, and `reasons` stand directly below it. An empty line precedes
+    each block that has content. `colour` marks the first word of the headline, if it is a verdict.
+    """
+    head = [*_format_headline(headline, scope), *format_lines(reasons)]
+    if colour and (word := re.split("[:,]", headline)[0]) in COLOURS:
+        head[0] = head[0].replace(word, f"{COLOURS[word]}{word}{RESET}", 1)
+    parts = [head, *(list(_format_block(block)) for block in blocks if block)]
+    return "\n\n".join("\n".join(part) for part in parts if part)
+
+
 def format_account(account: Account, *, colour: bool = False) -> str:
-    """Return an account as text. Only commands and paths can be wider than `get_width()`."""
-    head = [*_format_headline(account), *format_lines(account.reasons)]
-    if colour and account.verdict in COLOURS:
-        head[0] = head[0].replace(account.verdict, f"{COLOURS[account.verdict]}{account.verdict}{RESET}", 1)
-
-    foot = list(format_lines(account.notes))
-    for entry in account.advice:
-        foot += [*wrap("  ", f"{format_heading(entry)}:"), *format_lines(list_lines(entry.advice), "    ")]
-    foot += format_lines(account.next_steps)
-
-    blocks = [
-        head,
+    """Return the account of a run as text."""
+    return format_answer(
+        account.headline,
         *(format_failure(account.failure) if account.failure else ()),
-        list(format_fault_table(account.faults)) if account.faults else [],
-        list(_format_checklist(account.checklist)),
-        foot,
-    ]
-    return "\n\n".join("\n".join(block) for block in blocks if block)
+        format_fault_table(account.faults) if account.faults else None,
+        _format_checklist(account.checklist),
+        [*account.notes, *format_advice(account.advice), *account.next_steps],
+        scope=account.scope,
+        reasons=account.reasons,
+        colour=colour,
+    )
+
+
+def format_advice(entries: Iterable[AdviceEntry]) -> Iterator[str]:
+    """Yield each piece of advice below its heading."""
+    for entry in entries:
+        yield from wrap("  ", f"{format_heading(entry)}:")
+        yield from format_lines(list_lines(entry.advice), "    ")
+
+
+def format_table(table: Table, indent: str = "  ") -> Iterator[str]:
+    """Yield a table with its footnote. If it is too wide, the cells of its widest columns are wrapped."""
+    if not table.rows:
+        return
+    rows = [[str(cell).split("\n") for cell in row] for row in (table.headings, *table.rows) if row]
+    widths = [max(len(line) for cell in cells for line in cell) for cells in zip(*rows, strict=True)]
+    room = get_width() - len(indent) - 2 * (len(widths) - 1)
+    while sum(widths) > max(room, len(widths)):
+        widths[widths.index(max(widths))] -= 1
+
+    aligns = [str.rjust if column in table.right else str.ljust for column in range(len(widths))]
+    for row in rows:
+        cells = [
+            [part for line in cell for part in wrap("", line, width=width)]
+            for cell, width in zip(row, widths, strict=True)
+        ]
+        for texts in zip_longest(*cells, fillvalue=""):
+            padded = (align(text, width) for align, text, width in zip(aligns, texts, widths, strict=True))
+            yield _CI_COMMAND.sub("|", (indent + "  ".join(padded)).rstrip())
+    yield from wrap(indent, table.footnote) if table.footnote else ()
+
+
+def _format_block(block: Block) -> Iterator[str]:
+    if isinstance(block, Table):
+        yield from format_table(block)
+        return
+    for line in block:
+        yield from format_lines([line]) if isinstance(line, Line) else [line]
 
 
 def get_width() -> int:
@@ -166,13 +218,13 @@ def _list_cells(row: FaultRow, is_stacked: bool, indents: Sequence[bool]) -> lis
     return cells
 
 
-def _format_headline(account: Account) -> list[str]:
-    lines = wrap("", account.headline, "  ")
-    if not account.scope:
+def _format_headline(headline: str, scope: str) -> list[str]:
+    lines = wrap("", headline, "  ")
+    if not scope:
         return lines
-    if len(last := f"{lines[-1]} ({account.scope})") <= get_width():
+    if len(last := f"{lines[-1]} ({scope})") <= get_width():
         return [*lines[:-1], last]
-    return [*lines, *wrap("  ", f"({account.scope})")]
+    return [*lines, *wrap("  ", f"({scope})")]
 
 
 def format_failure(failure: Failure) -> list[list[str]]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
+
 import msgspec
 
 from ...harness.api.impact import FaultSpan
@@ -18,6 +20,17 @@ class Cell(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         return f"{self.figure}, {self.remark}" if self.remark else self.figure
+
+
+class Table(msgspec.Struct, frozen=True):
+    """Rows of texts below their headings. A cell can have several lines."""
+
+    headings: Sequence[str]
+    """Empty for a table without a header."""
+    rows: Sequence[Sequence[str | Cell]]
+    right: Collection[int] = ()
+    """The positions of the columns that are aligned to the right, as numbers are."""
+    footnote: str = ""
 
 
 class FaultRow(msgspec.Struct, frozen=True, kw_only=True):
