@@ -83,7 +83,7 @@ def command(
         results = results._replace(failures=timed)
         is_interrupted = report_early_stop(timed.folder, timed.cells, budget, command="chaos study")
 
-    print_study(results, as_json=series.as_json)
+    print_study(results, as_json=series.as_json, is_question=bool(question) and question == asked.question)
     check_measures(asked, results.cells)
     if is_interrupted:
         return INTERRUPTED

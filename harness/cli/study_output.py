@@ -15,6 +15,7 @@ from ...reports.advice import LABEL_WIDTH, replace_control_characters
 from ...reports.trade_offs import build_tables, format_table, list_entries, list_time_notes
 from ..api import registry
 from ..api.spec import Spec
+from ..api.standard_failures import NO_FAULT
 from ..api.text.formatting import format_count, shorten_path
 from ..campaign.sweep.answer import list_objections
 from ..campaign.sweep.cells import Cell, list_unshown_by_rows
@@ -45,11 +46,12 @@ class Results(NamedTuple):
         return self.failures or self
 
 
-def print_study(results: Results, *, as_json: bool) -> None:
+def print_study(results: Results, *, as_json: bool, is_question: bool = False) -> None:
+    """Print a study. It `is_question` if the command line had its question in place of a file."""
     folder, asked, cells, failures = results
     comparison = compare_rows(asked, cells, (failures.matrix, failures.cells) if failures else None)
     if as_json:
-        click.echo(msgspec.json.encode(_build_json(results, comparison)).decode())
+        click.echo(msgspec.json.encode(_build_json(results, comparison, is_question)).decode())
         return
 
     for line in write_answer(asked, cells, comparison):
@@ -81,7 +83,7 @@ def _split_cells(table: list[list[str]]) -> Iterator[list[str]]:
         yield from map(list, zip_longest([label], *parts, fillvalue=""))
 
 
-def _build_json(results: Results, comparison: Comparison) -> dict[str, object]:
+def _build_json(results: Results, comparison: Comparison, is_question: bool) -> dict[str, object]:
     folder, asked, cells, failures = results
     result: dict[str, object] = {
         "question": asked.question,
@@ -93,6 +95,10 @@ def _build_json(results: Results, comparison: Comparison) -> dict[str, object]:
     }
     if failures:
         result["failures"] = failures.cells
+    elif is_question and asked.failures:
+        # Scripts for 0.13 look up the runs without a fault as `none`, and those for 0.14 as `no fault`.
+        calm = [msgspec.structs.replace(c, nemesis=NO_FAULTS) for c in cells if c.nemesis == NO_FAULT.name]
+        result |= {"cells": [*calm, *cells], "failures": cells}
     if asked.answer:
         result["objections"] = list_objections(asked.answer, asked.claims or (), cells)
     if hazards := list_unshown_by_rows(cells):

@@ -177,6 +177,15 @@ def test_a_search_keeps_its_cells_and_gets_its_times_from_the_failures(tmp_path)
     assert "lose power" in result["answer"][-1]
 
 
+@pytest.mark.long
+def test_a_question_has_the_cells_that_scripts_of_each_release_look_up(tmp_path):
+    words = ["--system", "quorum", "--vary", "read.quorum=1,2", "--budget", "1ms", "--out", tmp_path]
+    cells = json.loads(invoke("study", "Is one enough?", *words, "--jobs", 1, "--json").stdout)["cells"]
+    places = [(cell["row"], cell["nemesis"]) for cell in cells]
+    assert places[:2] == [("read.quorum=1", "none"), ("read.quorum=2", "none")]
+    assert {("read.quorum=1", "no fault"), ("read.quorum=2", "power lost")} < set(places)
+
+
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
