@@ -48,7 +48,14 @@ from .pipelining import DeliveryLimits
 from .producer import AiokafkaProducer
 from .rebootstrap import add_rebootstrap
 from .replies import report_impossible_replies
-from .settings import AIOKAFKA_PLAIN, CLIENT_SETTINGS, CONSUMER_PROTOCOL, DETECT_TRUNCATION, GIVES_UP
+from .settings import (
+    AIOKAFKA_PLAIN,
+    CLIENT_SETTINGS,
+    CONSUMER_PROTOCOL,
+    DETECT_TRUNCATION,
+    ENFORCES_TIMEOUT,
+    GIVES_UP,
+)
 
 CREATE_TOPIC_TIMEOUT_S = 60.0
 _DEFAULTS: dict[str, Any] = {setting.name: setting.default for setting in CLIENT_SETTINGS}
@@ -228,7 +235,7 @@ class AiokafkaLog:
             return DeliveryLimits()
         # A longer timeout would end only the probes' sends, which measure when the cluster serves again.
         timeout_ms = config["delivery.timeout.ms"]
-        is_reached = timeout_ms < config.get("op.timeout.ms", 0)
+        is_reached = config[ENFORCES_TIMEOUT] and timeout_ms < config.get("op.timeout.ms", 0)
         return DeliveryLimits(timeout_ms / 1000 if is_reached else None, config["retries"])
 
     async def consumer(self, *, group: str | None = None, isolation: str | None = None) -> Consumer:

@@ -27,7 +27,7 @@ from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Mo
 from . import guarantees, health, leaders, request_faults
 from .features import MAX_PARTITIONS, FeatureTrial, is_partition_count
 from .negotiation import BrokerProbe
-from .settings import CLIENT_SETTINGS
+from .settings import CLIENT_SETTINGS, choose_producer_defaults
 from .wire.error_injection import KafkaErrorInjector
 from .wire.request_matching import API_KEYS, REQUEST_MATCHERS
 
@@ -96,7 +96,7 @@ class KafkaProtocol(WireProtocol):
         return {REPLICAS.name: min(count, int(REPLICAS.default))}
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        defaults = dict(request_faults.choose_request_defaults(given))
+        defaults = request_faults.choose_request_defaults(given) | choose_producer_defaults(given)
         if limit := MAX_PARTITIONS.parse(MAX_PARTITIONS.read(given)):
             settings = (s for _, workload in registry.load_available("workloads") for s in workload.settings)
             defaults |= {s.name: min(s.default, limit) for s in settings if is_partition_count(s.name)}

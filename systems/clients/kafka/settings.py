@@ -8,10 +8,14 @@ Settings that aiokafka lacks are emulated if they affect correctness: `retries`,
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from msgspec.structs import replace
 
 from ....harness.api.config.log_settings import ISOLATION_LEVEL, TRANSACTION_TIMEOUT
-from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
+from ....harness.api.config.real_defaults import has_real_defaults
+from ....harness.api.settings import Ignored, Scope, Setting, Usage, Value, ignored_unless, ignored_with
 
 producer, consumer = Scope("producer"), Scope("consumer")
 
@@ -23,6 +27,7 @@ DETECT_TRUNCATION = "detect.truncation"
 MOST_IN_FLIGHT_IN_ORDER = 5
 """Number of recent batches per producer among which a broker can detect a retry."""
 GIVES_UP = "producer.gives.up"
+ENFORCES_TIMEOUT = "delivery.timeout.enforced"
 _DEFAULT_DELIVERY_MS = (15_000, 120_000)
 """That of chaos, and that of the Java client."""
 STRATEGIES = ("range", "roundrobin", "sticky", COOPERATIVE)
@@ -36,6 +41,13 @@ _LIBRDKAFKA_RESETS = {
 }
 _ASSIGNING_WORKLOADS = ("fanout", "sink", "slow-consumer")
 """They commit offsets for a group, but assign their own partitions."""
+
+
+def choose_producer_defaults(given: Mapping[str, Any]) -> dict[str, Value]:
+    """Return the defaults that decide when a send ends."""
+    # A test raises op.timeout.ms to wait for a late retry, which a timeout that it never chose would prevent.
+    is_chosen = has_real_defaults(given) or "delivery.timeout.ms" in given or GIVES_UP in given
+    return {ENFORCES_TIMEOUT: False} if "op.timeout.ms" in given and not is_chosen else {}
 
 
 def _has_transactions(usage: Usage) -> bool:
@@ -157,6 +169,13 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         True,
         "follow the Java client's rules for retries and delivery.timeout.ms; otherwise an idempotent "
         "producer retries forever, as in aiokafka",
+    ),
+    producer(
+        ENFORCES_TIMEOUT,
+        True,
+        "end every send at delivery.timeout.ms; otherwise only a failed attempt without idempotence or in a "
+        "transaction does. The default is false if a test with short defaults sets op.timeout.ms, but not "
+        "delivery.timeout.ms",
     ),
     producer(
         "linger.ms",

@@ -12,6 +12,7 @@ from chaos_harness.harness.api.capabilities import Expired
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.systems.clients.kafka.simulated import Simulated, read_all, simulate
 
 pytestmark = pytest.mark.long
@@ -82,7 +83,30 @@ def test_sends_fail_at_the_delivery_timeout(loses: str, settings: dict[str, Any]
     assert loses == "requests" or "first" in log
 
 
-@pytest.mark.parametrize("change", [{"delivery.timeout.ms": 9_000}, {"producer.gives.up": False}])
+@pytest.mark.parametrize(
+    ("settings", "version", "is_enforced"),
+    [
+        ({}, "", False),
+        ({"retries": 100}, "", False),
+        ({"timeout.profile": "kafka"}, "", False),
+        ({"delivery.timeout.ms": 15_000}, "", True),
+        ({"message.timeout.ms": 15_000}, "", True),
+        ({"producer.gives.up": True}, "", True),
+        ({"defaults": "real"}, "", True),
+        ({}, "0.14.0", True),
+    ],
+)
+def test_only_a_chosen_timeout_ends_a_long_operation(
+    settings: dict[str, Any], version: str, is_enforced: bool
+) -> None:
+    spec = Spec(workload="produce", settings={"op.timeout.ms": 200_000, **settings}, chaos_version=version)
+    assert resolve_plan(spec).spec.config["delivery.timeout.enforced"] is is_enforced
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"delivery.timeout.ms": 9_000}, {"producer.gives.up": False}, {"delivery.timeout.enforced": False}],
+)
 def test_sends_outlast_a_shorter_outage(change: dict[str, Any]) -> None:
     outcomes, log = send_through_outage(SHORT | change)
     assert [error for error, _ in outcomes] == [None, None]
