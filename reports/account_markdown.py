@@ -30,10 +30,10 @@ def format_failure(failure: Failure) -> Iterator[str]:
 
 
 def format_fault_table(table: FaultTable) -> Iterator[str]:
-    rows = [
-        (f"{row.start_s:.1f} s", " and ".join(row.names), row.lasted, *row.cells, "; ".join(row.harm))
-        for row in table.rows
-    ]
+    rows: list[Sequence[object]] = []
+    for row in table.rows:
+        rows.append((*row.parts[0], *row.cells, "; ".join(row.harm)))
+        rows += [(*part, *[""] * len(row.cells), "") for part in row.parts[1:]]
     yield from _format_table(("at", "fault", "lasted", *table.headings, "other harm"), rows)
     if table.footnote:
         yield from ("", escape_markdown(table.footnote))

@@ -10,14 +10,14 @@ import re
 import sys
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import zip_longest
+from itertools import chain, zip_longest
 from pathlib import Path
 from typing import Any
 
 from ..harness.run.checking.advice import AdviceEntry
 from .account.build import build_account
 from .account.failure import explain_cause, list_steps
-from .account.model import Account, Cell, Failure, FaultRow, FaultTable, Price, Step, Table
+from .account.model import Account, Cell, Failure, FaultPart, FaultRow, FaultTable, Price, Step, Table
 from .advice import LABEL_WIDTH, Line, format_heading, list_lines, replace_control_characters
 from .checklist import ChecklistRow, build_checklist_rows
 from .findings import split_summary
@@ -171,37 +171,36 @@ def format_price(price: Price) -> Iterator[str]:
 
 def format_fault_table(table: FaultTable) -> Iterator[str]:
     """Yield the table of faults. A long name continues on the next line."""
-    starts = ["at", *(f"{row.start_s:.1f} s" for row in table.rows)]
-    start_width = max(map(len, starts))
-    longest_name = max(len(name) for row in table.rows for name in _list_names(row))
+    parts = [(FaultPart("at", "fault", "lasted"),), *(row.parts for row in table.rows)]
+    start_width, longest_name, lasted_width = (
+        max(len(text) for text in column) for column in zip(*chain(*parts), strict=True)
+    )
     indents = [_has_tens(cells) for cells in zip(*(row.cells for row in table.rows), strict=True)]
     for is_stacked in (False, True):
-        columns = [[[heading] for heading in ("lasted", *table.headings)]]
+        columns = [[[heading] for heading in table.headings]]
         columns += [_list_cells(row, is_stacked, indents) for row in table.rows]
         widths = [max(len(text) for cell in cells for text in cell) for cells in zip(*columns, strict=True)]
-        room = get_width() - start_width - 4 - sum(width + 2 for width in widths)
+        room = get_width() - start_width - lasted_width - 6 - sum(width + 2 for width in widths)
         if room >= min(longest_name, MIN_NAME_WIDTH):
             break
     name_width = max(len("fault"), min(longest_name, room))
 
     margin = " " * (start_width + 4)
-    for start, row, cells in zip(starts, (None, *table.rows), columns, strict=True):
-        names = _list_names(row) if row else ["fault"]
-        parts = [part for name in names for part in wrap("", name, "  ", width=name_width)]
-        for time, name, lasted, *figures in zip_longest([start], parts, *cells, fillvalue=""):
-            padded = (figure.ljust(width) for figure, width in zip(figures, widths[1:], strict=True))
-            texts = (time.rjust(start_width), name.ljust(name_width), lasted.rjust(widths[0]), *padded)
-            yield f"  {'  '.join(texts)}".rstrip()
-        harms = row.harm if row else ()
+    for faults, cells, harms in zip(parts, columns, ((), *(row.harm for row in table.rows)), strict=True):
+        names = [
+            f"{start:>{start_width}}  {name:<{name_width}}  {lasted:>{lasted_width}}"
+            for part in faults
+            for start, name, lasted in zip_longest(
+                [part.start], wrap("", part.text, "  ", width=name_width), [part.lasted], fillvalue=""
+            )
+        ]
+        for name, *figures in zip_longest(names, *cells, fillvalue=""):
+            padded = (figure.ljust(width) for figure, width in zip(figures, widths, strict=True))
+            yield f"  {'  '.join((name.ljust(len(names[0])), *padded))}".rstrip()
         fits = len(margin) + 2 + len(joined := "; ".join(harms)) <= min(get_width(), WIDTH)
         for harm in (joined,) if harms and fits else harms:
             yield from wrap(f"{margin}^ ", harm)
     yield from wrap(margin, table.footnote) if table.footnote else ()
-
-
-def _list_names(row: FaultRow) -> list[str]:
-    later = zip(row.names[1:], row.spans[1:], strict=True)
-    return [row.names[0], *(f"and {'then ' * (span.start_s > row.start_s)}{name}" for name, span in later)]
 
 
 def _has_tens(cells: Iterable[Cell]) -> bool:
@@ -209,8 +208,8 @@ def _has_tens(cells: Iterable[Cell]) -> bool:
 
 
 def _list_cells(row: FaultRow, is_stacked: bool, indents: Sequence[bool]) -> list[list[str]]:
-    """Return the lines of each cell that follows the name. Seconds are aligned at the decimal point."""
-    cells = [[row.lasted]]
+    """Return the lines of each figure of a row. Seconds are aligned at the decimal point."""
+    cells = []
     for cell, has_tens in zip(row.cells, indents, strict=True):
         indent = " " if has_tens and re.match(r"\d\.|-", cell.figure) else ""
         lines = [cell.figure, cell.remark] if is_stacked and cell.remark else [str(cell)]

@@ -190,6 +190,8 @@ class FaultIdentity(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     """The action and its targets, such as `leader b2 cut off`."""
     mechanism: str = ""
     """How it was done, such as `packets dropped`, if `name` leaves that out."""
+    is_before_crash: bool = False
+    """True for the brief cut that chaos adds before a crash, so that the node has writes in flight."""
 
 
 class FaultSpan(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -220,6 +222,8 @@ class FaultSpan(msgspec.Struct, frozen=True, omit_defaults=True):
     """The lower bound of what this fault and those that overlap it lost together, if there are any."""
     lost_afterwards: int = 0
     """How many of the writes in `lost` were sent only after this fault and those had ended."""
+    client_wait_s: float | None = None
+    """If only clients were cut off: the longest time for which one of them then got no result."""
 
 
 class Impact(msgspec.Struct, frozen=True, kw_only=True):

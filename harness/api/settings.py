@@ -74,6 +74,8 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     """The value that turns off an optional behaviour of a workload, which a search uses to avoid a bug."""
     ignored: tuple[Ignored, ...] = ()
     """The cases in which a user who gives this setting is warned that it has no effect."""
+    is_protocol: bool = False
+    """True if it selects a protocol. A run with another one than the modelled product's offers that too."""
 
     @property
     def kind(self) -> Kind:
@@ -167,6 +169,7 @@ class Scope(msgspec.Struct, frozen=True):
         synonyms: Mapping[str, str] | None = None,
         off: Value | None = None,
         ignored: tuple[Ignored, ...] = (),
+        is_protocol: bool = False,
     ) -> Setting:
         return Setting(
             name=name,
@@ -180,6 +183,7 @@ class Scope(msgspec.Struct, frozen=True):
             synonyms=tuple((synonyms or {}).items()),
             off=off,
             ignored=ignored,
+            is_protocol=is_protocol,
         )
 
 

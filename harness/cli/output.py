@@ -12,11 +12,11 @@ from typing import Any
 import click
 import msgspec
 
-from ..api.config.real_defaults import has_real_defaults
 from ..api.errors import UserError
 from ..api.spec import Spec
 from ..campaign.tally import Summary
 from ..run.outcome import Outcome
+from ..run.planning.plan import resolve_plan
 from ..run.secrets import mask_secrets_in_spec
 from ..run.stored.stored_code import load_system_safely
 from .options import is_verbose
@@ -34,8 +34,8 @@ def describe_models(specs: Iterable[Spec]) -> list[str]:
         # A test that cannot run has already reported why.
         with contextlib.suppress(UserError):
             system = load_system_safely(spec.system)
-            implied = system.get_dependent_defaults(spec.settings) if has_real_defaults(spec.settings) else {}
-            models[system.describe_model({**implied, **spec.settings})] = None
+            if system.describe_model(spec.settings):
+                models[system.describe_model(resolve_plan(spec).spec.config)] = None
     return list(filter(None, models))
 
 

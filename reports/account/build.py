@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from ...harness.api import registry
+from ...harness.api.config.real_defaults import OPTION
 from ...harness.api.impact import Impact
 from ...harness.api.settings import format_setting_value
 from ...harness.api.spec import Spec
@@ -273,14 +274,26 @@ def _list_next_steps(
             yield Line("reproduce", repro, is_command=True)
     elif registry.is_adapter_file_path(system := str(spec.get("system") or "")):
         yield Line("next", f"chaos explore --system {shlex.quote(system)}", is_command=True)
-    elif repro.startswith("chaos test ") and not (spec.get("schedule") or {}).get("faults"):
-        if spec.get("nemesis") == "none":
+    elif repro.startswith("chaos test "):
+        is_drawn = not (spec.get("schedule") or {}).get("faults")
+        if is_drawn and spec.get("nemesis") == "none":
             yield Line("next", "this run had no faults: add --nemesis any")
-        else:
+        elif is_drawn:
             yield Line("next", "this was one random schedule of faults: add --seeds 20 to try more")
+        if _has_other_protocol(result, spec):
+            start, option, seed = repro.rpartition(" --seed ")
+            command = f"{start} {OPTION}{option}{seed}"
+            yield Line("next", f"try the real product's protocol: {command}", is_command=True)
     yield from list_confirmations(result)
     if report:
         yield Line("report", str(report), is_command=True)
+
+
+def _has_other_protocol(result: Stored, spec: Stored) -> bool:
+    """Return True if a default of the system selects another protocol than the modelled product's."""
+    impact, system = read_impact(result), load_optional_plugin("systems", str(spec.get("system")))
+    settings = system.settings if system else ()
+    return impact is not None and any(each.is_protocol and each.name in impact.defaults for each in settings)
 
 
 def _build_repro_command(stored: str, fields: Stored) -> str:

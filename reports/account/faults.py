@@ -10,7 +10,7 @@ from ...harness.api.anomalies import get_anomaly_definition
 from ...harness.api.impact import END_TO_END, Bounds, FaultSpan, Impact, Latency, Outage
 from ...harness.api.text.formatting import format_count, join_names_as_english_list
 from ..impact import MARGIN_S, NOT_MEASURED, format_ms, has_fault_costs, is_slower
-from .model import Cell, FaultRow, FaultTable
+from .model import Cell, FaultPart, FaultRow, FaultTable
 
 MAX_ROWS = 6
 """Further rows are shown only if they have the run's worst figure of some kind."""
@@ -76,7 +76,7 @@ def build_fault_table(
             FaultRow(
                 start_s=episode.start_s,
                 names=tuple(_name_fault(span, verbose) for span in episode.spans),
-                lasted=f"{episode.end_s - episode.start_s:.1f} s" if episode.is_injected else "",
+                parts=tuple(_list_parts(episode, verbose)),
                 cells=cells,
                 harm=tuple(harm),
                 spans=episode.spans,
@@ -194,6 +194,26 @@ def list_episodes(impact: Impact, kinds: Sequence[str] = ()) -> list[Episode]:
     return sorted(episodes, key=lambda episode: episode.start_s)
 
 
+def _list_parts(episode: Episode, verbose: bool) -> Iterator[FaultPart]:
+    """Yield the faults in order of time, except that a crash precedes the cut that chaos added before it."""
+    ordered: list[FaultSpan] = []
+    cuts: list[FaultSpan] = []
+    for span in episode.spans:
+        if span.identity and span.identity.is_before_crash:
+            cuts.append(span)
+        else:
+            ordered += [span, *cuts]
+            cuts.clear()
+    ordered += cuts
+
+    link = ""
+    for span, following in zip(ordered, (*ordered[1:], ordered[-1]), strict=True):
+        lasted = f"{span.end_s - span.start_s:.1f} s" if episode.is_injected else ""
+        yield FaultPart(f"{span.start_s:.1f} s", link + _name_fault(span, verbose), lasted)
+        delay_s = following.start_s - span.start_s
+        link = "just before: " if delay_s < 0 else "and then " if delay_s else "and "
+
+
 def _name_fault(span: FaultSpan, verbose: bool) -> str:
     if not (identity := span.identity):
         return _LENGTH.sub("", span.label) or NO_FAULT
@@ -259,11 +279,17 @@ def _list_harm(
     has_stop = any(map(episode.find_longest_s, kinds))
     slowdowns = _list_slowdowns(episode, impact, only_failures=has_stop and not verbose)
     parts += slowdowns if verbose else slowdowns[:1]
+    if (client_wait_s := _find_client_wait_s(episode.spans)) >= MIN_WAIT_S:
+        return [*parts, f"a client that was cut off waited {client_wait_s:.1f} s for a result"]
     waits = [span.longest_wait for span in episode.spans if span.longest_wait]
     longest = max(waits, key=lambda wait: wait.seconds, default=None)
     if longest and longest.seconds >= MIN_WAIT_S and (verbose or not has_stop):
         parts.append(f"one {longest.operation} request took {longest.seconds:.1f} s")
     return parts
+
+
+def _find_client_wait_s(spans: Sequence[FaultSpan]) -> float:
+    return max(span.client_wait_s or 0.0 for span in spans)
 
 
 def _describe_anomalies(broken: Mapping[str, bool]) -> Iterator[str]:
@@ -337,7 +363,7 @@ def _find_worst(episodes: Sequence[Episode], kinds: Sequence[str]) -> Iterator[i
 
 
 def _describe_omitted(rows: Sequence[FaultRow]) -> Iterator[str]:
-    injected = [row for row in rows if row.lasted]
+    injected = [row for row in rows if row.parts[0].lasted]
     counts = {"fault": sum(len(row.names) for row in injected), "outage": len(rows) - len(injected)}
     what = " and ".join(format_count(count, f"more {noun}") for noun, count in counts.items() if count)
     if what and all(row.cells and _is_harmless(row) for row in rows):
@@ -351,6 +377,8 @@ def _explain_cells(rows: Sequence[FaultRow], kinds: Sequence[str]) -> Iterator[s
     outages = [
         outage for row in rows for kind in kinds for _, outage in Episode(row.spans).list_outages(kind)
     ]
+    if cells and any(_find_client_wait_s(row.spans) >= MIN_WAIT_S for row in rows):
+        yield "Stops describe the cluster, and not the clients that were cut off."
     if any(period.partial for outage in outages for period in outage.periods):
         yield "Times are for the worst partition."
     if NO_STOP in cells:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 import msgspec
 
@@ -33,12 +34,22 @@ class Table(msgspec.Struct, frozen=True):
     footnote: str = ""
 
 
+class FaultPart(NamedTuple):
+    """One of the faults in a row."""
+
+    start: str
+    text: str
+    """The fault's name. Except in the first part, words such as `and then` precede it."""
+    lasted: str
+
+
 class FaultRow(msgspec.Struct, frozen=True, kw_only=True):
     """One fault, several that overlap, or an outage that met no fault."""
 
     start_s: float
     names: tuple[str, ...]
-    lasted: str
+    """Those of the faults, in order of time."""
+    parts: tuple[FaultPart, ...]
     cells: tuple[Cell, ...]
     """One for each of `FaultTable.headings`."""
     harm: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""A one-line description of the consistency guarantee of a quorum store configuration."""
+"""One-line descriptions of the protocol and the consistency guarantee of a quorum store configuration."""
 
 from __future__ import annotations
 
@@ -15,6 +15,14 @@ def quorums_overlap(config: Mapping[str, Any]) -> bool:
         str(config["write.quorum"]),
         client_datacenter="" if config["client.remote.failover"] else str(config["client.datacenter"]),
     )
+
+
+def describe_model(config: Mapping[str, Any]) -> str:
+    """Name the protocol. Otherwise a pass under clock skew would read as a statement about Cassandra."""
+    protocol = {"abd": "ABD", "raft": "Raft"}.get(config.get("conflict", "abd"))
+    if protocol is None:
+        return "a Dynamo-style store; in its registers the last write wins, as in Cassandra"
+    return f"a Dynamo-style store; its registers use {protocol}, which unlike Cassandra ignores clocks"
 
 
 def describe_guarantee(config: Mapping[str, Any]) -> str:

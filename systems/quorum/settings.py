@@ -84,6 +84,7 @@ SETTINGS: tuple[Setting, ...] = (
         "How writes to a register are ordered. lww: by wall clock (last write wins); abd: "
         "by version numbers read from a quorum; raft: by consensus",
         choices=("lww", "abd", "raft"),
+        is_protocol=True,
     ),
     store(
         "consensus.ranges",

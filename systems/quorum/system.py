@@ -25,7 +25,7 @@ from . import events
 from .abstract_state import QuorumStateModel
 from .catalogue import CATALOGUE, HAZARDS
 from .expiries import list_expiries
-from .guarantee import describe_guarantee
+from .guarantee import describe_guarantee, describe_model
 from .permitted_anomalies import list_permitted_anomalies
 from .replication import Replication
 from .ring import Ring, get_range_of_key
@@ -189,6 +189,9 @@ class QuorumSystem(System):
 
     def describe_guarantee(self, config: Mapping[str, Any]) -> str:
         return describe_guarantee(config)
+
+    def describe_model(self, config: Mapping[str, Any]) -> str:
+        return describe_model(config)
 
     def list_expiries(self, config: Mapping[str, Any]) -> Iterable[Expiry]:
         return list_expiries(config)

@@ -160,8 +160,30 @@ def test_overlapping_faults_share_a_row_and_their_loss():
     )
     kill = fault(7.5, "kill", writes=stop(7.5, 10.6), lost=Bounds(0, 17), lost_jointly=17)
     (row,) = account.build_fault_table(run(cut, kill)).rows
-    assert (row.names, row.lasted) == (("cut", "kill"), "10.5 s")
+    assert row.parts == (("7.0 s", "cut", "0.6 s"), ("7.5 s", "and then kill", "10.0 s"))
     assert list_rows(run(cut, kill)) == ["3.6 s | - | 17 acknowledged writes lost"]
+
+
+@pytest.mark.parametrize(
+    ("is_before_crash", "lines"),
+    [
+        (True, ["7.5 s kill 10.0 s - -", "7.0 s just before: cut 0.6 s"]),
+        (False, ["7.0 s cut 0.6 s - -", "7.5 s and then kill 10.0 s"]),
+    ],
+)
+def test_a_crash_precedes_the_cut_that_chaos_added(is_before_crash, lines):
+    identity = FaultIdentity(
+        index=1, kind="partition", targets=("b1",), name="cut", is_before_crash=is_before_crash
+    )
+    cut = FaultSpan(7, 7.6, "cut", SERVED, SERVED, identity=identity)
+    assert print_lines(run(cut, fault(7.5, "kill")))[1:3] == lines
+
+
+@pytest.mark.parametrize(("seconds", "is_shown"), [(7.8, True), (0.9, False), (None, False)])
+def test_the_wait_of_clients_that_were_cut_off_is_shown(seconds, is_shown):
+    text = " ".join(print_lines(run(fault(client_wait_s=seconds))))
+    assert ("a client that was cut off waited 7.8 s for a result" in text) == is_shown
+    assert ("Stops describe the cluster" in text) == is_shown
 
 
 def test_a_stop_is_not_charged_to_one_fault_if_it_met_the_next():

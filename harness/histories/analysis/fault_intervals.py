@@ -14,6 +14,7 @@ from ...api.fault_kind import FaultKind, fault_kinds, get_fault_kind
 from ...api.history.history import History
 from ...api.history.ops import Op
 from ...api.impact import FaultIdentity
+from ...api.schedule import BEFORE_CRASH
 from ...api.text.formatting import (
     describe_node_selector,
     format_duration,
@@ -189,6 +190,7 @@ def identify_fault(outage: FaultInterval) -> FaultIdentity:
         targets=outage.targets,
         name=name.removesuffix(","),
         mechanism=remark,
+        is_before_crash=BEFORE_CRASH in dict(outage.params),
     )
 
 

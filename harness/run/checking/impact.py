@@ -18,6 +18,7 @@ from ...api.results import Result
 from ...api.settings import Value
 from ...api.spec import Spec
 from ...api.system import System
+from ...impact.client_waits import add_client_waits
 from ...impact.evidence import collect_evidence, get_kinds
 from ...impact.leaders import find_deposing_faults
 from ...impact.loss import add_loss
@@ -43,6 +44,7 @@ def measure_impact(
         wait for name in checkers for wait in registry.load("checkers", name).list_waits(history, context)
     ]
     service = measure_service(history, collect_evidence(history, context, workload, waits))
+    service = add_client_waits(service, history, context.concurrency)
 
     has_anomalies = any(result.anomalies for result in results)
     is_leaderless = system.is_leaderless(config)

@@ -17,6 +17,7 @@ Only the directory name, `result.json` and the logs depend on the wall clock.
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import shutil
@@ -157,9 +158,9 @@ def _update_symlink(link: Path, folder: Path) -> None:
 
 
 def _make_write_error(error: OSError, where: Path) -> UserError:
-    return UserError(
-        f"cannot write to {where}: {error.strerror}: choose another directory with --out, or free some space"
-    )
+    is_full = error.errno in (errno.ENOSPC, errno.EDQUOT)
+    remedy = "choose another directory with --out" + ", or free some space" * is_full
+    return UserError(f"cannot write to {where}: {error.strerror}: {remedy}")
 
 
 class RunWriter(HistoryWriter):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from pathlib import Path
 
@@ -105,3 +106,9 @@ def test_a_compressed_history_of_a_run_is_named(tmp_path: Path) -> None:
     (tmp_path / "history.jsonl.gz").touch()
     with pytest.raises(UserError, match=r"history\.jsonl\.gz exists: decompress"):
         store.read_run_history(tmp_path)
+
+
+@pytest.mark.parametrize(("number", "is_full"), [(errno.ENOSPC, True), (errno.EROFS, False)])
+def test_only_a_full_disk_needs_more_space(number, is_full, tmp_path):
+    error = store._make_write_error(OSError(number, "failed"), tmp_path)
+    assert ("free some space" in str(error)) == is_full
