@@ -10,6 +10,7 @@ from ...harness.api.bugs.catalogue import Entry, get_injectable_bugs
 from ...harness.api.bugs.releases import FlawEvidence
 from ...harness.api.cluster import Cluster
 from ...harness.api.config.real_defaults import has_extended_defaults, has_real_defaults
+from ...harness.api.config.timer_phases import TIMER_PHASE
 from ...harness.api.errors import UserError
 from ...harness.api.events import ProtocolViolation, find_event_classes_in_module
 from ...harness.api.features.abstract_state import StateModel
@@ -67,6 +68,7 @@ class BrokerSystem(KafkaSystem):
         *RELEASE_SETTINGS,
         *TIMEOUT_SETTINGS,
         RANDOM_PHASE,
+        TIMER_PHASE,
         LATE_REQUEST,
         LATE_SENDER,
         *SETTINGS,

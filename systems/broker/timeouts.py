@@ -12,6 +12,7 @@ from typing import Any
 
 from ...harness.api.config.node_times import START_TIME, STOP_TIME
 from ...harness.api.config.real_defaults import DEFAULTS, has_real_defaults
+from ...harness.api.config.timer_phases import TIMER_PHASE
 from ...harness.api.durations import MAX_DIVISOR, USUAL_TIMEOUT_MS, Pace, derive_waits, divide_timeouts
 from ...harness.api.errors import UserError
 from ...harness.api.settings import Scope, Value
@@ -49,8 +50,15 @@ RANDOM_PHASE = Scope("broker")(
     "times per session timeout. The time of a failover then varies as in Kafka.",
     varies=(False,),
 )
-REAL_TIMING: Mapping[str, Value] = {RANDOM_PHASE.name: True, START_TIME.name: 4_000, STOP_TIME.name: 2_000}
+REAL_TIMING: Mapping[str, Value] = {
+    RANDOM_PHASE.name: True,
+    TIMER_PHASE.name: True,
+    START_TIME.name: 4_000,
+    STOP_TIME.name: 2_000,
+}
 """The settings that `defaults=real` adds for the bundled broker. Kafka itself needs none of them."""
+WRITEBACK_S = 30
+"""The age at which Linux writes dirty pages to disk by default."""
 
 _TIME_FACTOR = 5
 _RATE_DIVISOR = 8
@@ -83,6 +91,11 @@ def choose_defaults(given: Mapping[str, Any]) -> dict[str, Value]:
 def get_request_timeout_ms(config: Mapping[str, Any]) -> int:
     """Return how long one of Kafka's brokers waits for another. `request.timeout.ms` is for clients only."""
     return RELEASES.timeouts["request.timeout.ms"] // (read_divisor(config) or 1)
+
+
+def get_flush_period_ms(config: Mapping[str, Any]) -> int:
+    """Return the age from which a cluster has flushed data. A younger one loses all that it was given."""
+    return 0 if int(config["log.flush.interval.messages"]) == 1 else WRITEBACK_S * 1000
 
 
 def choose_pace(given: Mapping[str, Any]) -> Pace:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 
+from ...harness.api.config.timer_phases import iter_delays
 from ...harness.api.probes import is_probe
 from .events import CaughtUp, MerkleAgreed, MerkleRepair
 from .messages import Compare, Differing, Store
@@ -43,9 +44,9 @@ class AntiEntropy(Transfer):
         if not self._interval_s:
             return
         at = 0
-        while True:
+        for delay_s in iter_delays(self.env, self._interval_s):
             peers = [node for node in self.membership.state.members if node != self.env.name]
-            share = self._interval_s / max(1, len(peers))
+            share = delay_s / max(1, len(peers))
             await asyncio.sleep(share * (0.8 + 0.4 * self.env.random.random()))
             if not peers or not self.membership.is_current_or_future_ring_member:
                 continue

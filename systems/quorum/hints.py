@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 
+from ...harness.api.config.timer_phases import iter_delays
 from ...harness.api.node import NodeEnvironment
 from .events import HintExpired, HintHandedOn, HintReplayed
 from .liveness import Liveness
@@ -49,8 +50,8 @@ class Handoff:
 
     async def _run_in_rounds(self) -> None:
         closed: set[int] = set()
-        while True:
-            await asyncio.sleep(self._interval_s)
+        for delay_s in iter_delays(self._env, self._interval_s):
+            await asyncio.sleep(delay_s)
             due, closed = closed, {n for n, hint in self._storage.hints.items() if self._can_leave(hint)}
             for number, hint in list(self._storage.hints.items()):
                 if number in due:

@@ -11,6 +11,7 @@ import math
 from collections import deque
 from collections.abc import Callable
 
+from ...harness.api.config.timer_phases import iter_delays
 from ...harness.api.node import NodeEnvironment
 from .events import PeerAlive, PeerDown
 from .membership.service import Membership
@@ -106,7 +107,7 @@ class Liveness:
 
     async def run(self) -> None:
         loop = asyncio.get_running_loop()
-        while True:
+        for delay_s in iter_delays(self._env, self._interval_s):
             generation, number = self._beats[self._env.name]
             self._beats[self._env.name] = (generation, number + 1)
             # Clusters are small, so gossip to every peer in each round. Heartbeats also travel indirectly
@@ -114,7 +115,7 @@ class Liveness:
             for peer in self._peers:
                 self.send_gossip(peer)
             self._mark_peers_up_or_down(loop.time())
-            await asyncio.sleep(self._interval_s * (0.8 + 0.4 * self._env.random.random()))
+            await asyncio.sleep(delay_s * (0.8 + 0.4 * self._env.random.random()))
 
     def send_gossip(self, peer: str) -> None:
         self._send(peer, Beat(dict(self._beats), self._membership.state))

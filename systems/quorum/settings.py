@@ -5,8 +5,10 @@ consistency guarantees.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from ...harness.api.config.real_defaults import DEFAULTS
+from ...harness.api.config.timer_phases import TIMER_PHASE
 from ...harness.api.settings import Ignored, Scope, Setting, Value, ignored_unless
 
 store = Scope("store")
@@ -45,6 +47,7 @@ HINT_INTERVAL = store(
 )
 SETTINGS: tuple[Setting, ...] = (
     DEFAULTS,
+    TIMER_PHASE,
     store("replication.factor", 3, "N: number of replicas of each key", minimum=1),
     store(
         "replication.datacenters",
@@ -327,8 +330,14 @@ REAL_DEFAULTS: Mapping[str, Value] = {
     "coordinator.read.timeout.ms": 5_000,
     # `HintsService.startDispatch` and `HintsDispatchTrigger`.
     "hinted.handoff.interval.ms": 10_000,
+    TIMER_PHASE.name: True,
 }
 """The values of `defaults=real`: Cassandra's rules, and also its times."""
+
+
+def get_flush_period_ms(config: Mapping[str, Any]) -> int:
+    """Return the age from which a cluster has flushed data. A younger one loses all that it was given."""
+    return 0 if config["commitlog.sync"] == "batch" else int(config["commitlog.sync.period.ms"])
 
 
 def parse_node_weights(text: str) -> dict[str, float]:

@@ -20,6 +20,7 @@ from typing import Any, Final
 import crc32c
 import msgspec
 
+from ...harness.api.config.timer_phases import iter_delays
 from ...harness.api.node import NodeEnvironment
 from .events import CellKept, CoveredLogReplayed, HintForgotten, TornLog
 from .versions import Cell
@@ -362,6 +363,7 @@ class Storage:
 
     async def sync_commit_log_periodically(self) -> None:
         period_s = int(self._env.config["commitlog.sync.period.ms"]) / 1000
+        delays_s = iter_delays(self._env, period_s)
         while not self._batch:
-            await asyncio.sleep(period_s)
+            await asyncio.sleep(next(delays_s))
             await self._wait_for_commit_log_sync()

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 
+from ...harness.api.config.timer_phases import iter_delays
 from ...harness.api.node import NodeEnvironment
 from .events import TombstonePurged
 from .membership.service import Membership
@@ -46,8 +47,8 @@ class TombstonePurger:
         self._by_repair = env.config["tombstone.gc"] == "repair"
 
     async def run(self) -> None:
-        while True:
-            await asyncio.sleep(INTERVAL_S)
+        for delay_s in iter_delays(self._env, INTERVAL_S):
+            await asyncio.sleep(delay_s)
             if (
                 self._membership.state.stage != "stable"
                 or not self._membership.is_current_or_future_ring_member

@@ -10,6 +10,7 @@ from typing import Any
 
 from kio.schema.errors import ErrorCode
 
+from ....harness.api.config.timer_phases import iter_delays
 from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage
 from ..coordination.coordinator_log import CoordinatorLog
@@ -147,8 +148,8 @@ class GroupDeletion:
         return codes
 
     async def _run_offset_expiry_loop(self) -> None:
-        while True:
-            await asyncio.sleep(self._check_s)
+        for delay_s in iter_delays(self._broker.env, self._check_s):
+            await asyncio.sleep(delay_s)
             for shard in self._log.list_loaded_partitions():
                 state = shard.state
                 for group_id in sorted({*state.groups, *state.consumer_groups, *state.offsets.committed}):

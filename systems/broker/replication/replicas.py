@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 from kio.schema.errors import ErrorCode
 
+from ....harness.api.config.timer_phases import draw_phase, iter_delays
 from ....harness.api.node import NodeEnvironment
 from ..control_plane.metadata import BrokerState, MetadataImage
 from ..control_plane.topic_config import merge_topic_config
@@ -22,6 +23,7 @@ from ..log.compression import BadCompression
 from ..log.records import BadRecords
 from ..observation.events import CompactionFailed, FlawActed
 from ..settings import CLEANER_BACKOFF, PRODUCER_ID_EXPIRATION, REPLICA_LAG_TIME, RETENTION_CHECK_INTERVAL
+from ..timeouts import WRITEBACK_S
 from .alter_partition import IsrProposals
 from .in_sync import InSync
 from .leader import Leader
@@ -32,8 +34,6 @@ log = logging.getLogger(__name__)
 
 CHECKPOINT = "high-watermarks.json"
 CHECKPOINT_INTERVAL_S = 5.0
-WRITEBACK_S = 30
-"""The age at which Linux writes dirty pages to disk by default."""
 
 Gained = Callable[[LeaderPartition], None]
 Lost = Callable[[int], None]
@@ -202,8 +202,8 @@ class ReplicaManager:
         """Check what holds back each high watermark, such as a lagging follower, at half of
         `replica.lag.time.max.ms`.
         """
-        while True:
-            await asyncio.sleep(self._lag_time / 2)
+        for delay_s in iter_delays(self.env, self._lag_time / 2):
+            await asyncio.sleep(delay_s)
             for partition in self._partitions.values():
                 if partition.leader is not None:
                     partition.leader.propose_removing_lagging_followers(self._lag_time)
@@ -218,8 +218,8 @@ class ReplicaManager:
         config = self.env.config
         interval = int(RETENTION_CHECK_INTERVAL.read(config)) / 1000
         expiration_ms = int(PRODUCER_ID_EXPIRATION.read(config))
-        while True:
-            await asyncio.sleep(interval)
+        for delay_s in iter_delays(self.env, interval):
+            await asyncio.sleep(delay_s)
             for partition in self.list_partitions():
                 now_ms = self.env.wall_clock.time_ns() // 1_000_000
                 try:
@@ -233,8 +233,8 @@ class ReplicaManager:
     async def run_compaction_loop(self) -> None:
         """Periodically compact the logs that need it, on both leaders and followers."""
         interval = int(CLEANER_BACKOFF.read(self.env.config)) / 1000
-        while True:
-            await asyncio.sleep(interval)
+        for delay_s in iter_delays(self.env, interval):
+            await asyncio.sleep(delay_s)
             for partition in self.list_partitions():
                 try:
                     await partition.compact(self.env.wall_clock.time_ns() // 1_000_000)
@@ -244,7 +244,8 @@ class ReplicaManager:
 
     async def run_flush_loop(self) -> None:
         """Fsync each closed segment within a second, and everything else every `WRITEBACK_S`."""
-        for second in itertools.count(1):
+        elapsed_s = int((1 - draw_phase(self.env)) * WRITEBACK_S)
+        for second in itertools.count(elapsed_s + 1):
             await asyncio.sleep(1)
             for partition in self.list_partitions():
                 # The segment was deleted while an earlier one was being flushed.
@@ -257,8 +258,8 @@ class ReplicaManager:
         """Periodically write the high watermarks to disk. As in Kafka, a restarted replica may start with
         a lower value.
         """
-        while True:
-            await asyncio.sleep(CHECKPOINT_INTERVAL_S)
+        for delay_s in iter_delays(self.env, CHECKPOINT_INTERVAL_S):
+            await asyncio.sleep(delay_s)
             self.write_high_watermark_checkpoint()
             if "double-hard-crash-divergence" in self.env.bugs and self.env.disk.exists(CHECKPOINT):
                 # Kafka also fsyncs the checkpoint. The injected bug is to trust it although the log was not

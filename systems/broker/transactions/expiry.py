@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from ....harness.api.config.timer_phases import draw_phase
 from ....harness.api.node import NodeEnvironment
 from .state import Transaction
 
@@ -31,6 +32,7 @@ class Deadlines:
         passes.
         """
         self._interval_s = int(env.config.get(CHECK_INTERVAL_KEY, _CHECK_INTERVAL_MS)) / 1000
+        self._env = env
         self._expired = expired
         self._deadlines: dict[Shard[Any], dict[str, float]] = {}
         self._timer: asyncio.TimerHandle | None = None
@@ -47,7 +49,7 @@ class Deadlines:
             of_shard[txn.transactional_id] = now
         else:
             of_shard.setdefault(txn.transactional_id, now + max(0, txn.timeout_ms - elapsed_ms) / 1000)
-        self._schedule_next_deadline_check()
+        self._schedule_check(draw_phase(self._env) * self._interval_s)
 
     def clear(self, shard: Shard[Any], transactional_id: str) -> None:
         self._deadlines.get(shard, {}).pop(transactional_id, None)
@@ -69,9 +71,9 @@ class Deadlines:
             self._timer.cancel()
             self._timer = None
 
-    def _schedule_next_deadline_check(self) -> None:
+    def _schedule_check(self, delay_s: float) -> None:
         if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(self._interval_s, self._check_deadlines)
+            self._timer = asyncio.get_running_loop().call_later(delay_s, self._check_deadlines)
 
     def _check_deadlines(self) -> None:
         self._timer = None
@@ -81,4 +83,4 @@ class Deadlines:
                 del deadlines[transactional_id]
                 self._expired(shard, transactional_id)
         if any(self._deadlines.values()):
-            self._schedule_next_deadline_check()
+            self._schedule_check(self._interval_s)

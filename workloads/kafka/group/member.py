@@ -67,6 +67,7 @@ class Member:
         effects: InMemoryEffects,
         transactions: TransactionalEffects | None,
         now_ms: Callable[[], float],
+        phase: float = 1.0,
     ) -> None:
         self._now_ms = now_ms
         self._moves: list[list[Any]] = []
@@ -76,6 +77,8 @@ class Member:
         self._policy = policy
         self._batch = batch
         self._interval_s = interval_ms / 1_000
+        self._phase = phase
+        """The share of the interval after which the next automatic commit follows."""
         self._instance = instance
         self._effects = effects
         self._transactions = transactions
@@ -259,7 +262,8 @@ class Member:
         time_s = asyncio.get_running_loop().time()
         if now or time_s >= self._commits_at:
             await self._commit_pending_offsets(turn)
-            self._commits_at = time_s + self._interval_s
+            self._commits_at = time_s + self._phase * self._interval_s
+            self._phase = 1.0
 
     async def _commit_pending_offsets(self, turn: dict[str, Any]) -> str:
         """Commit the pending offsets and return `ok`, `refused` or `unknown`.

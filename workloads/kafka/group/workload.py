@@ -33,6 +33,7 @@ from ....harness.api.config.log_settings import (
     PADDING,
     VARIED_FETCHES,
 )
+from ....harness.api.config.timer_phases import draw_phase
 from ....harness.api.durations import FINAL_TIMEOUT
 from ....harness.api.errors import UserError
 from ....harness.api.expiry import Party
@@ -185,6 +186,7 @@ class Group(ReadsLogBack):
             effects=effects,
             transactions=TransactionalEffects(log, EFFECTS, f"{GROUP}-{slot}") if exactly_once else None,
             now_ms=now_ms,
+            phase=draw_phase(test),
         )
         reader = Reader(
             log,
