@@ -177,8 +177,7 @@ def _describe_overtakings(overtakings: Sequence[Overtaking]) -> str:
     first, *others = overtakings
     more = f" ({len(others)} more did so too)" if others else ""
     return (
-        f"the fault at {first.start_s:.1f} s began before the one at {first.earlier_start_s:.1f} s had "
-        f"ended, although it is scheduled after that end{more}: nodes take time to stop and to start. "
+        f"{first.describe()}{more}: nodes take time to stop and to start. "
         "In a schedule, the conditions 'settled' and 'healthy' keep faults apart"
     )
 

@@ -14,6 +14,7 @@ from chaos_harness.harness.campaign.sweep.matrix import Matrix, list_studies, lo
 from chaos_harness.harness.campaign.sweep.study import answer_matrix
 from chaos_harness.harness.run.checking.impact import compare_defaults
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.run.planning.steady import list_steady_changes
 from chaos_harness.reports.trade_offs import build_tables, format_table, list_entries
 
 STORED = Path(__file__).with_name("studies.jsonl")
@@ -64,11 +65,13 @@ DEFAULTS = """\
 ## The real defaults
 
 Other runs have short timeouts, which find bugs sooner. `--set defaults=real` changes the following settings
-to the product's defaults, unless you set them, and `auto.commit.interval.ms` to 5 s.
+to the product's defaults, unless you set them.
 
-It also selects the newest `kafka.version`, and a steady workload, which sends one record at a time and
-neither crashes nor stalls its own clients. The workload stays as it is with `--bug`, or with one of its own
-unsafe options. `defaults.extended=false` turns off both."""
+It selects the newest `kafka.version`, and a steady workload, which sends one record at a time and neither
+aborts, crashes nor stalls. Many anomalies need just those events, so the workload stays as it is with
+`--bug`, with [a setting that permits an anomaly](hazards.md), and with a `kafka.version` of your own choice
+that has known flaws. In a sweep, that holds for all rows if it holds for one. `defaults.steady=never` always
+keeps the ordinary workload, and `defaults.extended=false` also omits the release."""
 EXCEPTIONS = """\
 These differences remain:
 
@@ -138,7 +141,8 @@ def _format_median(figure: Figure) -> str:
 
 def render_defaults(system: str) -> str:
     plan = resolve_plan(Spec(system=system, workload="produce" if system == "broker" else "register"))
-    pairs = compare_defaults(plan.system, {}, plan.spec.config)
+    steady = list_steady_changes(plan.spec, plan.system, plan.workload)
+    pairs = compare_defaults(plan.system, {}, plan.spec.config, steady)
     rows = [[f"`{name}`", *map(format_setting_value, values)] for name, values in pairs.items()]
     return format_table([["Setting", "chaos", PRODUCTS[system]], *rows])
 

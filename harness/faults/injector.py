@@ -19,6 +19,7 @@ from ..api import registry
 from ..api.active_fault import ActiveFault, FaultContext, combine_fault_effect_evidence
 from ..api.cluster import Cluster, Evidence
 from ..api.config.nemesis_settings import FAILOVER_TIMEOUT
+from ..api.config.node_times import KEEP_GAPS
 from ..api.durations import get_failover_ms
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.fault_kind import FaultKind, fault_kinds
@@ -180,6 +181,7 @@ class Injector:
         self.failovers = FailoverMeter(cluster, view, writer.ops, kinds) if is_measured else None
         self._waiter = ConditionWaiter(self.site, self._observer, self.failovers) if self._observer else None
         self.pacer = Pacer(schedule.faults, self._waiter)
+        self._keeps_gaps = simulated and KEEP_GAPS.read(config or {})
         self.tolerance = None
         if administered is not None and config is not None:
             self.tolerance = Tolerance(administered, config, cluster.topology)
@@ -202,6 +204,8 @@ class Injector:
         With `paces_all`, all faults are.
         """
         self.pacer.start_clock()
+        if self._keeps_gaps and scenarios is None:
+            self.pacer.keep_gaps()
         tasks = [
             asyncio.ensure_future(self._run_scheduled_fault(position, fault))
             for position, fault in enumerate(self._schedule.faults)
@@ -261,7 +265,9 @@ class Injector:
         # fault.
         await asyncio.sleep(began_s + (fault.duration_ms or 0) / 1000 + injection_s - self._loop.time())
         await self.pacer.wait_to_end(position, fault)
+        ending_s = self._loop.time()
         await asyncio.shield(self.end(position))
+        self.pacer.record_end(position, slow_s=injection_s + self._loop.time() - ending_s)
 
     async def _inject_fault_at_its_step(self, position: int, fault: Fault) -> tuple[float, float]:
         """Wait for the fault's protocol step, if it has one, and inject the fault. Return the loop time from

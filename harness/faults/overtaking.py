@@ -23,6 +23,12 @@ class Overtaking(msgspec.Struct, frozen=True, kw_only=True):
     earlier: int
     earlier_start_s: float
 
+    def describe(self) -> str:
+        return (
+            f"the fault at {self.start_s:.1f} s began before the one at {self.earlier_start_s:.1f} s had "
+            "ended, although it is scheduled after that end"
+        )
+
 
 def find_overtakings(history: History, faults: Sequence[Fault]) -> list[Overtaking]:
     """Return each fault that began while an earlier one was still active, although the schedule had that one

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from ..api.config.node_times import START_TIME, STOP_TIME
+from ..api.config.node_times import KEEP_GAPS, START_TIME, STOP_TIME
 from ..api.settings import Scope, Setting
 
 harness = Scope("harness")
@@ -51,6 +51,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     START_TIME,
     STOP_TIME,
+    KEEP_GAPS,
     harness(
         "sim.gc.callbacks",
         20_000,

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...harness.api.config.node_times import START_TIME, STOP_TIME
+from ...harness.api.config.node_times import choose_node_times
 from ...harness.api.config.real_defaults import DEFAULTS, has_real_defaults
 from ...harness.api.config.timer_phases import TIMER_PHASE
 from ...harness.api.durations import MAX_DIVISOR, USUAL_TIMEOUT_MS, Pace, derive_waits, divide_timeouts
@@ -53,8 +53,7 @@ RANDOM_PHASE = Scope("broker")(
 REAL_TIMING: Mapping[str, Value] = {
     RANDOM_PHASE.name: True,
     TIMER_PHASE.name: True,
-    START_TIME.name: 4_000,
-    STOP_TIME.name: 2_000,
+    **choose_node_times(4_000, 2_000),
 }
 """The settings that `defaults=real` adds for the bundled broker. Kafka itself needs none of them."""
 WRITEBACK_S = 30

@@ -9,7 +9,7 @@ from typing import Any
 
 from ...harness.api.bugs.catalogue import Entry, get_injectable_bugs
 from ...harness.api.cluster import Cluster, Evidence
-from ...harness.api.config.node_times import START_TIME, STOP_TIME
+from ...harness.api.config.node_times import choose_node_times
 from ...harness.api.config.real_defaults import has_real_defaults
 from ...harness.api.events import ProtocolViolation, find_event_classes_in_module
 from ...harness.api.expiry import Expiry
@@ -38,7 +38,7 @@ from .view import QuorumView
 from .violation_detection import make_violation_finder
 
 PORT = 7000
-REAL_TIMING: Mapping[str, Value] = {START_TIME.name: 12_000, STOP_TIME.name: 2_000}
+REAL_TIMING: Mapping[str, Value] = choose_node_times(12_000, 2_000)
 """Cassandra's measured start, and the time for which it announces a shutdown."""
 _RANGE_SAMPLE_KEYS = tuple(f"r{number}" for number in range(32))
 """Keys that identify Raft ranges in selectors such as `leader(r3)`. With many ranges, only some of them

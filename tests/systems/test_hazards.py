@@ -12,8 +12,8 @@ from chaos_harness.harness.api.anomalies import get_anomaly_definition
 from chaos_harness.harness.api.diagnosis.blame import fill_default_settings
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.hazards import list_costs, list_hazards
 from chaos_harness.harness.run.execution.execute import execute_spec
+from chaos_harness.harness.run.planning.hazards import list_costs, list_hazards
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.reports.html import render_report
 from chaos_harness.reports.page import build_report_template_data

@@ -8,6 +8,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking.impact import compare_defaults
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.run.planning.steady import list_steady_changes
 
 REAL = {"defaults": "real"}
 NODE_TIMES = ("sim.node.start.ms", "sim.node.stop.ms")
@@ -17,7 +18,8 @@ WORKLOADS = {"broker": "produce", "kafka": "produce", "quorum": "register"}
 def resolve(system, settings):
     backend = "local" if system == "kafka" else "sim"
     plan = resolve_plan(Spec(system=system, workload=WORKLOADS[system], backend=backend, settings=settings))
-    return plan.spec.config, compare_defaults(plan.system, settings, plan.spec.config)
+    steady = list_steady_changes(plan.spec, plan.system, plan.workload)
+    return plan.spec.config, compare_defaults(plan.system, settings, plan.spec.config, steady)
 
 
 @pytest.mark.parametrize(
@@ -33,7 +35,7 @@ def test_the_listed_settings_are_those_that_the_option_changes(system, some):
     assert some.items() <= listed.items() and not left
     changed = {name: (value, real[name]) for name, value in short.items() if value != real[name]}
     waits = {f"{name}.timeout.ms" for name in ("op", "stall", "recovery", "final", "membership")}
-    unlisted = {*waits, *REAL, *NODE_TIMES, "kafka.version", "produce.batch.records"}
+    unlisted = {*waits, *REAL}
     assert listed == {name: values for name, values in changed.items() if name not in unlisted}
 
 
@@ -78,16 +80,21 @@ def test_kafkas_timeouts_alone_leave_the_other_settings():
 
 @pytest.mark.long
 @pytest.mark.parametrize(("interval_ms", "low_s", "high_s"), [(0, 0, 2), (10_000, 10, 22)])
-def test_hints_wait_for_the_second_round_after_their_target_returns(interval_ms, low_s, high_s):
-    # The first round would pass during a slow start, while the target still counts as alive.
-    settings = {"hinted.handoff.interval.ms": interval_ms, "delete.ops.per.key": 2, "sim.node.start.ms": 0}
+@pytest.mark.parametrize(("down_ms", "version"), [(3_400, "0.13.0"), (22_000, "")])
+def test_hints_wait_for_the_second_round_after_their_target_returns(
+    interval_ms, low_s, high_s, down_ms, version
+):
+    """A round that passes before the failure detector has convicted the target counts as the first. So a node
+    that takes time to start must be down until then.
+    """
     spec = Spec(
         system="quorum",
         workload="convergence",
         rate=10,
-        time_limit_ms=4_000,
-        schedule=Schedule(faults=(Fault(at_ms=500, kind="kill", selector="n1", duration_ms=3_400),)),
-        settings=REAL | settings,
+        time_limit_ms=down_ms + 600,
+        schedule=Schedule(faults=(Fault(at_ms=500, kind="kill", selector="n1", duration_ms=down_ms),)),
+        settings=REAL | {"hinted.handoff.interval.ms": interval_ms, "delete.ops.per.key": 2},
+        chaos_version=version,
     )
     result = execute_spec(spec, root=None).result
     assert result.verdict is Verdict.VALID

@@ -3,7 +3,7 @@
 A system that stands for a product gives them that product's times with `defaults=real`.
 """
 
-from ..settings import Scope
+from ..settings import Scope, Value
 
 START_TIME = Scope("harness")(
     "sim.node.start.ms",
@@ -20,3 +20,14 @@ STOP_TIME = Scope("harness")(
     minimum=0,
     maximum=3_600_000,
 )
+KEEP_GAPS = Scope("harness")(
+    "sim.node.keep.gaps",
+    False,
+    "whether a fault waits for the nodes that earlier faults are still stopping or starting, which extends "
+    "the time limit; with defaults=real, true",
+)
+
+
+def choose_node_times(start_ms: int, stop_ms: int) -> dict[str, Value]:
+    """Return the settings with which nodes take these times, and a schedule still keeps its meaning."""
+    return {START_TIME.name: start_ms, STOP_TIME.name: stop_ms, KEEP_GAPS.name: True}

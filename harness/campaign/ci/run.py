@@ -231,6 +231,11 @@ def _list_caveats(test: SuiteTest, runs: list[RunLine]) -> Iterator[str]:
     seen = [run.tested.failovers for run in runs if run.tested and run.tested.failovers]
     if seen and all(failovers.untested for failovers in seen):
         yield seen[0].untested
+    if overtaken := [
+        (run.seed, run.tested.overtaken[0]) for run in runs if run.tested and run.tested.overtaken
+    ]:
+        seed, first = overtaken[0]
+        yield f"with seed {seed}, {first.describe()}"
     impacts = [run.impact for run in runs if run.impact and test.needs_outages]
     if any(impact.timeouts for impact in impacts):
         yield "the timeouts are shorter than the product's, so real outages can be longer"

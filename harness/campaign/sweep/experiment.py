@@ -8,7 +8,7 @@ from ...api import registry
 from ...api.settings import ANY, Setting, Value, format_setting_value
 from ...api.system import System
 from ...api.workload import Workload
-from ...run.checking.hazards import find_table
+from ...run.planning.hazards import find_table
 from ...run.planning.nemesis_selection import parse_nemesis_names
 from ..ineffective_options import describe_ignored_settings
 from .design import list_studied

@@ -12,9 +12,12 @@ from typing import Any
 import msgspec
 
 from ...api import registry
+from ...api.config.real_defaults import has_real_defaults
 from ...api.errors import StartError, UserError
 from ...api.results import Verdict
 from ...files.atomic_write import write_atomically
+from ...run.planning.plan import resolve_plan
+from ...run.planning.steady import NEVER, STEADY, choose_steady_settings
 from ...run.stored import store
 from ..decision import FailureWatch
 from ..engine import Budget, Engine
@@ -64,6 +67,7 @@ class Progress(msgspec.Struct):
 def create_sweep_directory(root: Path, matrix: Matrix) -> Path:
     """Validate the matrix and store it in a new directory under `root`. Raise `UserError` on failure."""
     validate_matrix(matrix)
+    matrix = _share_workload(matrix)
     wanted = root / f"{datetime.now():%Y%m%dT%H%M%S}-{matrix.name.replace('/', '-')}"
     try:
         root.mkdir(parents=True, exist_ok=True)
@@ -74,6 +78,20 @@ def create_sweep_directory(root: Path, matrix: Matrix) -> Path:
             f"cannot write to {root}: {error.strerror}: choose another directory with --out"
         ) from None
     return folder
+
+
+def _share_workload(matrix: Matrix) -> Matrix:
+    """Return the matrix with the ordinary workload in every row, if `defaults=real` would make that of only
+    some rows steady. Their figures could not be compared otherwise.
+    """
+    specs = [cell_spec(matrix, row, NO_FAULTS, matrix.seed) for row in matrix.rows]
+    specs = [spec for spec in specs if has_real_defaults(spec.settings)]
+    if matrix.failures or STEADY.name in matrix.settings or len(specs) < 2:
+        return matrix
+    plans = [plan for plan in map(resolve_plan, specs) if plan.workload.steady_settings]
+    if len({bool(choose_steady_settings(plan.spec, plan.system, plan.workload)) for plan in plans}) < 2:
+        return matrix
+    return msgspec.structs.replace(matrix, settings={**matrix.settings, STEADY.name: NEVER})
 
 
 def store_sweep(folder: Path, matrix: Matrix) -> None:
@@ -101,6 +119,9 @@ def find_latest_sweep(root: Path, matrix: Matrix) -> Path | None:
         if path.read_bytes() == stored:
             _created[path.parent] = matrix
             return path.parent
+    with contextlib.suppress(UserError):  # `create_sweep_directory` explains an invalid matrix.
+        if (shared := _share_workload(matrix)) is not matrix:
+            return find_latest_sweep(root, shared)
     if (name := name_configuration(matrix)) != DEFAULT_ROW and matrix.rows == (Row(name=name),):
         # Release 0.10 and earlier did not name the only row after its settings.
         return find_latest_sweep(root, msgspec.structs.replace(matrix, rows=(Row(name=DEFAULT_ROW),)))
@@ -127,7 +148,9 @@ def run_sweep(
     matrix = _created.pop(folder, None) or read_stored_sweep_definition(folder)
     table = Table(folder)
     done = table.get_identifiers_of_finished_runs()
-    remaining = ((place, spec) for place, spec in iter_run_specs_of_sweep(matrix) if place not in done)
+    # A sweep that an earlier release began keeps the defaults of that release.
+    began = msgspec.structs.replace(matrix, chaos_version=table.find_earlier_release())
+    remaining = ((place, spec) for place, spec in iter_run_specs_of_sweep(began) if place not in done)
     progress = Progress(len(done), len(matrix.rows) * len(matrix.nemeses) * matrix.seeds, len(done))
 
     backends = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed).backend for row in matrix.rows}

@@ -23,6 +23,7 @@ from ...api.text.versions import parse_series
 from ...api.topology import CLIENT_HOST_PREFIX
 from ...files import json_lines
 from ...files.atomic_write import write_atomically
+from ...run.planning.former_defaults import get_former_defaults
 from ...run.planning.plan import get_chaos_version
 from ..runs import RunLine
 from .matrix import RunCoordinates
@@ -99,6 +100,12 @@ class Table:
         self._stored = self._stored_bytes = 0
         self._changed |= positions
         self.flush()
+
+    def find_earlier_release(self) -> str:
+        """Return the version of chaos that made the first run, if its defaults were different."""
+        # Rows have named their version since 0.11.
+        version = (self._rows[0].get("chaos_version") or "0.10.0") if self._rows else ""
+        return version if get_former_defaults(version) else ""
 
     def describe_releases(self) -> str | None:
         """Return a warning if different release series of chaos made the runs."""

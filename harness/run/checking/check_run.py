@@ -34,11 +34,11 @@ from ..planning.disk_images import (
     describe_strict_power_loss,
     describe_unflushed_setup,
 )
+from ..planning.hazards import list_hazards
 from ..planning.overtime import OVERTIME
 from ..recording import READS_SKIPPED, Phases, Recording
 from ..secrets import mask_secrets_in_spec
 from .accepted_flaws import waive_flaws
-from .hazards import list_hazards
 from .impact import measure_impact
 from .result import RunResult
 from .signatures import has_signatures

@@ -10,8 +10,9 @@ import msgspec
 from ...api import registry
 from ...api.checker import CheckContext
 from ...api.config.profiles import merge_profile_with_user_settings
-from ...api.config.real_defaults import DEFAULTS, EXTENDED, REAL
+from ...api.config.real_defaults import DEFAULTS, REAL, has_real_defaults
 from ...api.diagnosis.blame import fill_default_settings
+from ...api.durations import derive_waits
 from ...api.history.history import History
 from ...api.impact import MAX_MEASURES, Impact
 from ...api.results import Result
@@ -23,6 +24,7 @@ from ...impact.evidence import collect_evidence, get_kinds
 from ...impact.leaders import find_deposing_faults
 from ...impact.loss import add_loss
 from ...impact.service import measure_service
+from ..planning.steady import list_steady_changes
 
 
 def measure_impact(
@@ -60,18 +62,21 @@ def measure_impact(
         cpu_wait_share=context.probing.cpu_wait_share if context.probing else None,
         simulated=registry.is_simulated(spec.backend),
         timeouts=dict(system.list_short_timeouts(config, workload.get_required_capabilities(config))),
-        defaults=compare_defaults(system, given, config),
+        defaults=compare_defaults(system, given, config, list_steady_changes(spec, system, workload)),
     )
 
 
 def compare_defaults(
-    system: System, given: Mapping[str, Any], config: Mapping[str, Any]
+    system: System, given: Mapping[str, Any], config: Mapping[str, Any], steady: Mapping[str, Value] = {}
 ) -> dict[str, tuple[Value, Value]]:
-    """Return the settings that `defaults=real` would change, each with its current and its real value."""
-    if DEFAULTS not in system.settings:
+    """Return the settings that `defaults=real` would change, each with its current and its real value.
+    `steady` has those of the workload.
+    """
+    if DEFAULTS not in system.settings or has_real_defaults(config):
         return {}
-    # The release is not listed, because each result names it anyway.
-    real = system.get_dependent_defaults({**given, DEFAULTS.name: REAL, EXTENDED.name: False})
-    declared = (setting.name for setting in system.settings)
-    names = (name for name in declared if name in real and name not in given)
+    asked = {**given, DEFAULTS.name: REAL}
+    real = {**steady, **system.get_workload_defaults(asked), **system.get_dependent_defaults(asked)}
+    # The harness's own waits only follow the product's timeouts.
+    unlisted = {*given, *derive_waits(), "membership.timeout.ms"}
+    names = (name for name in config if name in real and name not in unlisted)
     return {name: (config[name], real[name]) for name in names if config[name] != real[name]}

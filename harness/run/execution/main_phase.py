@@ -124,13 +124,15 @@ class MainPhase:
         return run.recording.history_full
 
     def _compute_end_ns(self) -> int:
-        """Return the time limit, plus as much of the overtime as the faults have waited for conditions."""
+        """Return the time limit, plus the time that the faults have waited for nodes, and as much of the
+        overtime as they have waited for conditions.
+        """
         end_ns = self.pacer.end_ns if self.pacer else self._deadline_ns
-        if self._overtime_ns:
-            end_ns += min(self._overtime_ns, int(self._injector.pacer.delay_s * 1e9))
-            # On a busy machine, a slow fault can delay the later ones even before they begin to wait.
-            if self._injector.pacer.has_pending_gate(self._run.plan.spec.time_limit_ms):
-                end_ns = max(end_ns, self._deadline_ns + self._overtime_ns)
+        if allowed_ns := self._overtime_ns + int(self._injector.pacer.gaps_s * 1e9):
+            end_ns += min(allowed_ns, int(self._injector.pacer.delay_s * 1e9))
+        # On a busy machine, a slow fault can delay the later ones even before they begin to wait.
+        if self._overtime_ns and self._injector.pacer.has_pending_gate(self._run.plan.spec.time_limit_ms):
+            end_ns = max(end_ns, self._deadline_ns + self._overtime_ns)
         return end_ns
 
     def _update_progress(self) -> None:

@@ -12,7 +12,7 @@ from ...drivers.system import SETTINGS as DRIVER_SETTINGS
 from ...explain import needed_steps
 from ...faults import ticks
 from ...nodes import server_options
-from . import fault_frequency, high_load, overtime
+from . import fault_frequency, high_load, overtime, steady
 from .final_reads import CATCH_UP_TIMEOUT, FINAL_READS
 
 harness = Scope("harness")
@@ -39,6 +39,7 @@ STORAGE_CHECK_TIMEOUT = harness(
 
 SETTINGS: tuple[Setting, ...] = (
     EXTENDED,
+    steady.STEADY,
     OP_TIMEOUT,
     harness(
         "start.timeout.ms",

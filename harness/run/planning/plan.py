@@ -20,14 +20,13 @@ from ...api.cluster import Backend
 from ...api.config.guarantee import CHECKERS, read_names
 from ...api.config.log_settings import TOPIC_RETENTION
 from ...api.config.profiles import merge_profile_with_user_settings
-from ...api.config.real_defaults import has_extended_defaults
 from ...api.durations import Pace
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.failures import validate_signatures
 from ...api.front_end import find_front_end
 from ...api.probes import PROBE_INTERVAL, omits_probes
 from ...api.schedule import Schedule
-from ...api.settings import Setting, Value, format_setting_value
+from ...api.settings import Setting, Value
 from ...api.settings import parse_settings_and_fill_defaults as resolve_settings
 from ...api.spec import FINALS, Spec
 from ...api.system import System
@@ -53,6 +52,7 @@ from .logs import add_logs
 from .nemesis_selection import FaultPlanner, parse_nemesis_names
 from .overtime import OVERTIME, wait_for_writes_between_episodes
 from .random_settings import draw_random_settings
+from .steady import choose_steady_settings, may_show_anomaly
 
 
 class Plan(msgspec.Struct, frozen=True):
@@ -211,9 +211,12 @@ def _resolve_options(
     spec = msgspec.structs.replace(spec, rate=spec.rate or default_rate)
     concurrency = spec.concurrency or load.concurrency or workload.default_concurrency
 
-    settings = {**load.settings, **_collect_defaults(spec, system, workload, chosen, names), **chosen}
+    specific = {**_collect_defaults(spec, system, workload, chosen, names), **chosen}
+    settings = {**load.settings, **specific}
     drawn = draw_random_settings(settings, declared, system, workload, spec.seed)
     config = dict(resolve_settings(declared, {**settings, **drawn}))
+    if steady := choose_steady_settings(_with_config(spec, given, config), system, workload):
+        config = dict(resolve_settings(declared, {**load.settings, **steady, **specific, **drawn}))
     # The plan keeps the references, so that they are what gets stored.
     expanded = expand_environment_references(config, to_run=False)
     return spec, _Options(given, drawn, config, expanded, concurrency)
@@ -236,7 +239,6 @@ def _collect_defaults(
         return {name: value for name, value in defaults.items() if name in declared}
 
     return {
-        **_get_steady_defaults(spec, system, workload, chosen),
         **keep_declared(system.get_workload_defaults(chosen)),
         **choose_absence_defaults(spec, system, workload),
         **choose_late_request_defaults(spec, system, workload),
@@ -341,25 +343,14 @@ def _get_real_defaults(spec: Spec, workload: Workload) -> RealDefaults:
 
 
 def has_unsafe_option(spec: Spec, system: System, workload: Workload, given: Mapping[str, Any]) -> bool:
-    """Return True if the run tests an injected bug or an unsafe option of the workload. It may take the
-    workload's own crashes to expose those.
-    """
-    unsafe = {row.setting for row in system.hazards.rows}
-    settings = translate_settings(given, unsafe)
-    defaults = {setting.name: setting.default for setting in workload.settings if setting.name in unsafe}
-    return bool(spec.bugs) or any(
-        format_setting_value(settings.get(name, default)) != format_setting_value(default)
-        for name, default in defaults.items()
-    )
+    """Return True if the run may show an anomaly that a steady workload would hide."""
+    spec = msgspec.structs.replace(spec, settings=dict(given))
+    spec, options = _resolve_options(spec, system, workload, find_driver(spec, system))
+    return may_show_anomaly(_with_config(spec, options.given, options.config), system, workload)
 
 
-def _get_steady_defaults(
-    spec: Spec, system: System, workload: Workload, chosen: Mapping[str, Any]
-) -> Mapping[str, Value]:
-    if not has_extended_defaults(chosen) or has_unsafe_option(spec, system, workload, chosen):
-        return {}
-    declared = {setting.name for setting in workload.settings}
-    return {name: value for name, value in workload.steady_settings.items() if name in declared}
+def _with_config(spec: Spec, given: dict[str, Any], config: dict[str, Any]) -> Spec:
+    return msgspec.structs.replace(spec, settings=given, config=config)
 
 
 def _reject_unrelated_settings(given: Mapping[str, Any], declared: tuple[Setting, ...]) -> None:

@@ -8,7 +8,7 @@ import pytest
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.bugs.hazards import UnshownHazard, merge_unshown
 from chaos_harness.harness.api.spec import Spec
-from chaos_harness.harness.run.checking.hazards import list_hazards
+from chaos_harness.harness.run.planning.hazards import list_hazards
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.testing.pytest_plugin import Chaos
 from tests.command_line import invoke
