@@ -78,5 +78,6 @@ def compare_defaults(
     real = {**steady, **system.get_workload_defaults(asked), **system.get_dependent_defaults(asked)}
     # The harness's own waits only follow the product's timeouts.
     unlisted = {*given, *derive_waits(), "membership.timeout.ms"}
-    names = (name for name in config if name in real and name not in unlisted)
+    ordered = dict.fromkeys([*(setting.name for setting in system.settings), *real])
+    names = (name for name in ordered if name in real and name in config and name not in unlisted)
     return {name: (config[name], real[name]) for name in names if config[name] != real[name]}
