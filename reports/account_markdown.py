@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from .account.model import Failure, FaultTable
+from .account.model import Failure, FaultTable, Table
 from .advice import Line, replace_control_characters
 from .markdown import LINE_BREAKS, escape_markdown, format_code_block
 
@@ -35,6 +35,13 @@ def format_fault_table(table: FaultTable) -> Iterator[str]:
         rows.append((*row.parts[0], *row.cells, "; ".join(row.harm)))
         rows += [(*part, *[""] * len(row.cells), "") for part in row.parts[1:]]
     yield from _format_table(("at", "fault", "lasted", *table.headings, "other harm"), rows)
+    if table.footnote:
+        yield from ("", escape_markdown(table.footnote))
+
+
+def format_table(table: Table) -> Iterator[str]:
+    # Markdown has no table without a header.
+    yield from _format_table(table.headings or [""] * len(table.rows[0]), table.rows)
     if table.footnote:
         yield from ("", escape_markdown(table.footnote))
 

@@ -15,7 +15,7 @@ from markupsafe import Markup
 
 from ..harness.files.atomic_write import write_atomically
 from .account.suite import Closing, TestAccount, build_suite_account, build_test_account
-from .account_markdown import format_failure, format_lines
+from .account_markdown import format_failure, format_lines, format_table
 from .advice import format_entries_as_markdown, replace_control_characters
 from .ci_text import format_details
 from .hazards import format_hazards
@@ -150,6 +150,8 @@ def _format_text(test: TestAccount) -> str:
 def _format_section(test: TestAccount) -> Iterator[str]:
     for reason in test.reasons:
         yield from ("", escape_markdown(reason))
+    for table in test.tables:
+        yield from ("", *format_table(table))
     if test.details:
         yield from ("", *format_lines(test.details))
     for seed in test.seeds:

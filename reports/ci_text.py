@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from .account.suite import SuiteAccount, TestAccount
 from .advice import replace_control_characters
-from .terminal import format_advice, format_failure, format_lines, get_width, wrap
+from .terminal import format_advice, format_failure, format_lines, format_table, get_width, wrap
 
 OUTCOME_WIDTH = 9
 MEASURED_WIDTH = 29
@@ -59,10 +59,13 @@ def format_ending(suite: SuiteAccount) -> str:
 
 def format_details(test: TestAccount, indent: str = "") -> list[str]:
     """Return the failed runs of a test, its advice and its notes."""
-    return [indent + line.removeprefix("  ") for line in _list_details(test)]
+    return [line and indent + line.removeprefix("  ") for line in _list_details(test)]
 
 
 def _list_details(test: TestAccount) -> Iterator[str]:
+    for table in test.tables:
+        yield from ("", *format_table(table))
+    yield from [""] * bool(test.tables and (test.details or test.notes))
     yield from format_lines(test.details)
     for seed in test.seeds:
         yield from wrap("  ", seed.heading, "    ")

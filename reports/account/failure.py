@@ -207,8 +207,20 @@ def _describe_others(groups: Mapping[str, Anomalies], verbose: bool) -> str:
 def build_price(result: Stored, anomaly: Stored) -> Price | None:
     """Compare a run with its repetition with the safe settings. Return None if nothing notable differs."""
     before, after = read_impact(result), read_impact(anomaly, "safe_impact")
-    if before is None or after is None:
+    if before is None or after is None or not (rows := compare_impacts(before, after)):
         return None
+
+    safe = (anomaly.get("weighed") or {}).get("safe") or {}
+    setting = anomaly.get("permitted_by") or {}
+    headings = ("this run", "with the fix")
+    if list(safe) == [name := setting.get("setting")]:
+        unsafe, fixed = (f"{name}={format_setting_value(value)}" for value in (setting["value"], safe[name]))
+        headings = (unsafe, fixed) if len(unsafe + fixed) <= 40 else headings
+    return Price(headings=headings, rows=tuple(rows))
+
+
+def compare_impacts(before: Impact, after: Impact) -> list[tuple[str, Cell, Cell]]:
+    """Return the name and both values of each figure that differs notably."""
     old, new = dict(_list_figures(before)), dict(_list_figures(after))
     missing = _Figure(None, Cell(NOT_MEASURED))
     pairs = {name: (figure, new.get(name, missing)) for name, figure in old.items()}
@@ -222,14 +234,7 @@ def build_price(result: Stored, anomaly: Stored) -> Price | None:
             for name, ms in old_tails.items()
             if name in new_tails and is_slower(max(ms, new_tails[name]), min(ms, new_tails[name]))
         ][:1]
-
-    safe = (anomaly.get("weighed") or {}).get("safe") or {}
-    setting = anomaly.get("permitted_by") or {}
-    headings = ("this run", "with the fix")
-    if list(safe) == [name := setting.get("setting")]:
-        unsafe, fixed = (f"{name}={format_setting_value(value)}" for value in (setting["value"], safe[name]))
-        headings = (unsafe, fixed) if len(unsafe + fixed) <= 40 else headings
-    return Price(headings=headings, rows=tuple(rows)) if rows else None
+    return rows
 
 
 def _list_figures(impact: Impact) -> Iterator[tuple[str, _Figure]]:

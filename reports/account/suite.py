@@ -26,7 +26,7 @@ from ..hazards import read_hazards
 from ..impact import read_impact
 from .failure import Stored, build_failure
 from .limits import OUTCOMES, LimitRow, describe_reading
-from .model import Failure
+from .model import Failure, Table
 
 MAX_CELL_LENGTH = 44
 """A longer reason for a test that has not passed stands only below the table."""
@@ -75,16 +75,17 @@ class TestAccount(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of `message` that neither the table nor `seeds` has."""
     seeds: tuple[FailedSeed, ...]
     details: tuple[Line, ...]
-    """The findings of a search."""
+    """The findings of a search, or the lines below `tables`."""
     advice: tuple[AdviceEntry, ...]
     notes: tuple[Line, ...]
     hazards: tuple[UnshownHazard, ...]
+    tables: tuple[Table, ...] = ()
 
     @property
     def has_section(self) -> bool:
         """False if the table and the notes of the suite say all about the test."""
         has_pointer = any(note.is_command for note in self.notes)
-        return self.outcome != "passed" or bool(self.details or self.advice or has_pointer)
+        return self.outcome != "passed" or bool(self.tables or self.details or self.advice or has_pointer)
 
 
 class SuiteAccount(msgspec.Struct, frozen=True, kw_only=True):
@@ -156,7 +157,8 @@ def build_test_account(result: Stored) -> TestAccount:
         measurements=tuple(measurements),
         reasons=tuple(reasons),
         seeds=tuple(seeds),
-        details=tuple(_label_details(result)),
+        details=(*_label_details(result), *(Line(*each) for each in result.get("remarks", ()))),
+        tables=tuple(Table(**each) for each in result.get("tables", ())),
         advice=msgspec.convert(result.get("advice") or (), tuple[AdviceEntry, ...]),
         notes=tuple(line for note in result.get("notes", ()) for line in _label_note(note)),
         hazards=tuple(read_hazards(result)),

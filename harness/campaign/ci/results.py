@@ -42,6 +42,12 @@ class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
     """The names of the anomalies that fail the test, most severe first."""
 
 
+class TextTable(msgspec.Struct, frozen=True):
+    headings: tuple[str, ...]
+    rows: tuple[tuple[str, ...], ...]
+    footnote: str = ""
+
+
 class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one test in a suite. `reason` is a sentence, and `found` counts the runs per anomaly."""
 
@@ -69,6 +75,10 @@ class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     limits: tuple[Reading, ...] | msgspec.UnsetType = msgspec.UNSET
     outage_s: float | msgspec.UnsetType = msgspec.UNSET
     """The longest outage of the runs on a real backend."""
+    tables: tuple[TextTable, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The settings that a reviewed change alters, and what it loses and costs."""
+    remarks: tuple[tuple[str, str], ...] | msgspec.UnsetType = msgspec.UNSET
+    """The labels and the texts of the lines below those tables."""
 
     @property
     def verdict(self) -> Verdict:

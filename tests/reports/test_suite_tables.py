@@ -1,0 +1,37 @@
+"""The tables of a reviewed change appear in every format of a suite, and the user's text stays text."""
+
+from xml.etree import ElementTree
+
+import msgspec
+
+from chaos_harness.harness.campaign.ci.results import TextTable, make_untested
+from chaos_harness.reports import ci
+from chaos_harness.reports.account.suite import Closing, build_suite_account
+from chaos_harness.reports.ci_text import format_ending
+
+NAME = "<b>a|b</b> [x](y)\n::error::z"
+RESULT = msgspec.structs.replace(
+    make_untested("orders", "this change adds a risk"),
+    tables=(TextTable((), ((NAME, "all -> 1"),)), TextTable(("", "main"), (("worse", "nothing lost"),))),
+    remarks=(("not tested", NAME),),
+)
+ANSWERS = msgspec.to_builtins([RESULT])
+
+
+def test_terminal_has_the_tables_and_no_command_for_a_runner():
+    text = format_ending(build_suite_account(ANSWERS, 1, Closing()))
+    assert "  worse  nothing lost" in text and "  not tested <b>" in text
+    assert not any(line.lstrip().startswith("::") for line in text.splitlines())
+
+
+def test_markdown_escapes_each_cell():
+    lines = ci.render_markdown_summary(ANSWERS, 1).splitlines()
+    assert r"| &lt;b>a\|b&lt;/b> \[x\](y) ::error::z | all -> 1 |" in lines
+    assert lines[lines.index("| worse | nothing lost |") - 1] == "| --- | --- |"
+
+
+def test_page_and_junit_have_the_tables(tmp_path):
+    ci.write_html_index_of_test_results(tmp_path / "index.html", ANSWERS, 1)
+    page = (tmp_path / "index.html").read_text()
+    assert "<td>nothing lost</td>" in page and "<b>a" not in page
+    assert "nothing lost" in ElementTree.fromstring(ci.render_junit_xml(ANSWERS)).find(".//error").text
