@@ -6,14 +6,16 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 import msgspec
 
+from ...reports.account.model import Table
+from ...reports.advice import Line
+from ...reports.terminal import format_answer
 from .. import native
 from ..api import registry
 from ..api.config.credentials import require_login
@@ -34,6 +36,12 @@ if TYPE_CHECKING:
 
 CHECKED_SETTINGS = {compose_settings.NAME: compose_settings.HELPER_IMAGE.name, "ssh": "ssh.inventory"}
 """The setting that each backend's check takes as its argument."""
+OPTIONAL = {"C code": "faster checks", "disk layer": "disk faults"}
+"""The parts that chaos can do without, and what they are for."""
+MAIN_JOB = "chaos test --nemesis partition --workload eos"
+
+Checks = Sequence[tuple[str, bool, str]]
+"""For each requirement: its name, whether it is met, and its fix."""
 
 
 @click.command(
@@ -60,6 +68,7 @@ CHECKED_SETTINGS = {compose_settings.NAME: compose_settings.HELPER_IMAGE.name, "
     help="Build the base image of the docker backend locally, without a registry.",
 )
 @options.add_json_option
+@options.add_verbose_option
 @options.add_debug_option
 def command(
     backend: str | None,
@@ -114,22 +123,38 @@ def command(
             )
         )
         return VALID if usable else BAD_INPUT
-    for name, rows in found.items():
-        click.secho(name, bold=True)
-        for what, met, fix in rows:
-            click.echo(f"  {'ok     ' if met else 'missing'}  {what}" + ("" if met else f": {fix}"))
-        if name in usable and (reminder := registry.get_backend(name).describe_leftovers()):
-            click.echo(f"  note     {reminder}")
-    if backend is None:
-        _print_c_library_status()
-        click.secho("disk layer (optional: crash states and disk errors need it)", bold=True)
-        for what, met, fix in list_layer_requirements():
-            click.echo(f"  {'ok     ' if met else 'missing'}  {what}" + ("" if met else f": {fix}"))
-        for name, checker in registry.load_available("checkers"):
-            if support := checker.describe_local_support():
-                click.echo(f"checker {name} {support}")
-    click.echo(f"ready: {', '.join(usable) or 'none'}")
+    optional = {} if backend else {"C code": _check_c_libraries(), "disk layer": list_layer_requirements()}
+    click.echo(_format_machine(found, optional, usable, verbose=options.is_verbose() or backend is not None))
     return VALID if usable else BAD_INPUT
+
+
+def _format_machine(
+    backends: Mapping[str, Checks], optional: Mapping[str, Checks], usable: Sequence[str], *, verbose: bool
+) -> str:
+    """Return a row for each missing requirement. `verbose` adds their fixes, and those that are met."""
+    parts = {f"backend {name}": checks for name, checks in backends.items()}
+    parts |= {f"{name} ({OPTIONAL[name]})": checks for name, checks in optional.items()}
+    rows = [
+        ("ok" if met else "missing", part, what if met or not verbose else f"{what}: {fix}")
+        for part, checks in parts.items()
+        for what, met, fix in checks
+        if verbose or not met
+    ]
+
+    lines = [Line("note", registry.get_backend(name).describe_leftovers() or "") for name in usable]
+    if verbose and optional:
+        for name, checker in registry.load_available("checkers"):
+            support = checker.describe_local_support()
+            lines.append(Line("checker", f"{name} {support}" if support else ""))
+    if rows and not verbose:
+        lines.append(Line("fix", "chaos doctor --verbose says how to add what is missing"))
+    if usable:
+        where = "" if "sim" in usable else f" --on {usable[0]}"
+        command = "chaos compose --help" if usable == [compose_settings.NAME] else f"{MAIN_JOB}{where}"
+        lines.append(Line("next", command, is_command=True))
+    headline = f"ready: {', '.join(usable) or 'none'}"
+    scope = "the backends that can run a cluster on this machine" if len(usable) > 1 else ""
+    return format_answer(headline, Table((), rows), [line for line in lines if line.text], scope=scope)
 
 
 def _run_system_adapter_self_test(
@@ -162,7 +187,7 @@ def _run_system_adapter_self_test(
             directory = temporary_run_directory("self test")
             lines.append(("note", 'this path has a space, so write "{data}" in config_files and scripts'))
         for label, text in lines:
-            click.echo(mask_secrets_in_text(f"  {label:<6} {text}"), err=as_json)
+            click.echo(mask_secrets_in_text(f"  {label:<6} {text}"), err=True)
     # The log of a bundled client would bury the result, but that of the user's own client may explain it.
     with (
         contextlib.nullcontext() if adapter and adapter.capabilities else capture_client_log(None),
@@ -191,18 +216,15 @@ def _run_system_adapter_self_test(
         click.echo(msgspec.json.encode({"found": findings, **encoded}))
     else:
         words = {True: "ok", False: "wrong", None: "note"}
-        for finding in findings:
-            click.echo(f"  {words[finding.good]:<6} {finding.what}")
-        for what, names in encoded.items():
-            click.echo(f"{what}: {', '.join(names)}")
         wrong = sum(finding.good is False for finding in findings)
-        if adapter is not None and not wrong:
-            click.echo(f"next: chaos explore --system {shlex.quote(system)}")
-        click.echo(
-            f"not ready: {wrong} of {len(findings)} checks failed"
-            if wrong
-            else f"ready: {system} passed its checks"
-        )
+        closing = [Line(what, ", ".join(names)) for what, names in encoded.items()]
+        if wrong:
+            closing.append(Line("next", "correct what is marked as wrong, and run this command again"))
+        elif adapter is not None:
+            closing.append(Line("next", f"chaos explore --system {shlex.quote(system)}", is_command=True))
+        headline = f"not ready: {wrong} of {len(findings)} checks failed"
+        table = Table((), [(words[finding.good], finding.what) for finding in findings])
+        click.echo(format_answer(headline if wrong else f"ready: {system} passed its checks", table, closing))
     return BAD_INPUT if any(finding.good is False for finding in findings) else VALID
 
 
@@ -225,18 +247,16 @@ def _describe_adapter(plan: Plan) -> Iterator[tuple[str, str]]:
         yield "note", note
 
 
-def _print_c_library_status() -> None:
-    """Load or build every C library, and print the files grouped by result."""
+def _check_c_libraries() -> Checks:
+    """Load or build every C library, and return one requirement for the files that have the same result."""
     groups: dict[tuple[bool, str | None], list[str]] = {}
     for source in native.find_sources():
         result = native.library(source) is not None, native.get_problem(source)
         groups.setdefault(result, []).append(f"{source.parent.name}/{source.name}")
-    click.secho("C code (optional: the checkers are slower without it)", bold=True)
-    for (loaded, problem), files in groups.items():
-        what = "all libraries" if len(groups) == 1 else ", ".join(files)
-        click.echo(f"  {'ok     ' if loaded else 'missing'}  {what}")
-        if problem:
-            click.echo(textwrap.indent(problem, " " * 11))
+    return [
+        ("all libraries" if len(groups) == 1 else ", ".join(files), is_loaded, problem or "")
+        for (is_loaded, problem), files in groups.items()
+    ]
 
 
 def _check_backend_requirements(name: str, setting: str) -> list[tuple[str, bool, str]]:

@@ -1,13 +1,16 @@
-"""`chaos list`: print the registered plugins, settings and anomalies, one per line."""
+"""`chaos list`: print an overview of the plugins, or the entries of one topic with their descriptions."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import click
 import msgspec
 from click.core import ParameterSource
 
+from ...reports.account.model import Table
+from ...reports.advice import Line
+from ...reports.terminal import format_answer, format_table, wrap
 from ..api import registry
 from ..api.anomalies import checker_anomalies, get_anomaly_definition
 from ..api.errors import UserError
@@ -16,7 +19,7 @@ from ..api.settings import ANY, Setting, Value
 from ..run.planning.nemesis_names import NEMESIS_ALIASES
 from ..run.planning.plan import list_declared_settings
 from . import options
-from .nemesis_list import find_obstacles, group_by_purpose
+from .purposes import OTHER, PURPOSES, WORKLOAD_PURPOSES, find_obstacles, group_by_purpose
 from .unused_options import warn_about_ineffective_flags
 
 GROUPS: tuple[registry.Group, ...] = ("systems", "workloads", "nemeses", "checkers", "backends")
@@ -30,6 +33,9 @@ SELECTED_BY_COMMANDS = {
     "backends": ("compose",),
 }
 """The components that `chaos app`, `chaos client` and `chaos compose` select by themselves."""
+UNAVAILABLE = "(not available: "
+COMMON_NEMESES = 3
+"""The overview names this many nemeses of each purpose, except for the first."""
 
 
 @click.command("list")
@@ -60,9 +66,9 @@ def command(
     backend: str | None = None,
     show_all: bool = False,
 ) -> int:
-    """List the available systems, workloads, nemeses, checkers and backends. With an argument, list only
-    that topic: also anomalies, fault kinds, or a system's settings, profiles, bugs, situations (coverage
-    points) or protocol steps.
+    """List the systems, workloads, nemeses and backends by what they test. With an argument, describe each
+    entry of that topic: also checkers, anomalies, fault kinds, or a system's settings, profiles, bugs,
+    situations (coverage points) or protocol steps.
     """
     show_all = show_all or as_json
     if what == "nemeses":
@@ -119,9 +125,67 @@ def command(
             {what: {name: get_anomaly_definition(name).meaning or found[name] for name in sorted(found)}},
             as_json,
         )
+    elif what == "workloads" and not as_json:
+        _print_tables(group_by_purpose(_describe_plugins("workloads", show_all), WORKLOAD_PURPOSES), as_json)
+    elif what is None and not show_all:
+        click.echo(_format_overview())
     else:
         _print_tables({g: _describe_plugins(g, show_all) for g in GROUPS if what in (None, g)}, as_json)
     return 0
+
+
+def _format_overview() -> str:
+    described = {group: _describe_plugins(group, show_all=False) for group in GROUPS}
+    broken = [
+        Line(name, text) for rows in described.values() for name, text in rows.items() if UNAVAILABLE in text
+    ]
+    usable = {
+        group: {name: text for name, text in rows.items() if UNAVAILABLE not in text}
+        for group, rows in described.items()
+    }
+    systems, workloads, nemeses = (len(usable[group]) for group in GROUPS[:3])
+    return format_answer(
+        f"chaos has {systems} systems, {workloads} workloads for clients, and {nemeses} nemeses for faults",
+        Table((), [*_list_overview_rows(usable)]),
+        [
+            *broken,
+            Line("more", "chaos list nemeses describes each one, as do systems, workloads and checkers"),
+            Line("next", "chaos test --nemesis partition --workload eos", is_command=True),
+        ],
+    )
+
+
+def _list_overview_rows(usable: Mapping[registry.Group, Mapping[str, str]]) -> Iterator[tuple[str, ...]]:
+    simulated = [name for name in usable["systems"] if registry.load("systems", name).programs is None]
+    options = {
+        "--system": {
+            "No server needed": simulated,
+            "Real servers": [name for name in usable["systems"] if name not in simulated],
+        },
+        "--workload": {
+            title: [*rows] for title, rows in group_by_purpose(usable["workloads"], WORKLOAD_PURPOSES).items()
+        },
+        "--nemesis": {
+            title: _abbreviate(title, [*rows]) for title, rows in group_by_purpose(usable["nemeses"]).items()
+        },
+        # A workload chooses its checkers, so only those of plugins are worth a row.
+        "--checker": {OTHER: [name for name in usable["checkers"] if not _is_bundled(name)]},
+        "--on": {"Where nodes run": [*usable["backends"]]},
+    }
+    for option, groups in options.items():
+        rows = [(title, ", ".join(names)) for title, names in groups.items() if names]
+        yield from (("" if place else option, *row) for place, row in enumerate(rows))
+
+
+def _abbreviate(title: str, names: list[str]) -> list[str]:
+    if title in (next(iter(PURPOSES)), OTHER) or len(names) <= COMMON_NEMESES + 1:
+        return names
+    *common, last = names[:COMMON_NEMESES]
+    return [*common, f"{last} and {len(names) - COMMON_NEMESES} more"]
+
+
+def _is_bundled(checker: str) -> bool:
+    return type(registry.load("checkers", checker)).__module__.startswith("chaos_harness.")
 
 
 def _print_nemeses(given: Mapping[str, str], as_json: bool, show_all: bool) -> None:
@@ -139,10 +203,8 @@ def _print_nemeses(given: Mapping[str, str], as_json: bool, show_all: bool) -> N
     flags = f"--system {test.system} --workload {test.workload} --on {test.backend}"
     click.echo(f"\nThese nemeses apply to {flags}.")
     if obstacles:
-        click.echo(
-            "These need another system, backend or setting (--json gives the reasons): "
-            f"{', '.join(obstacles)}"
-        )
+        start = "These need another system, backend or setting (--json gives the reasons):"
+        click.echo("\n".join(wrap("", f"{start} {', '.join(obstacles)}")))
 
 
 def _describe_plugins(group: registry.Group, show_all: bool) -> dict[str, str]:
@@ -158,7 +220,7 @@ def _describe_plugins(group: registry.Group, show_all: bool) -> dict[str, str]:
         try:
             described[name] = registry.load(group, name).description
         except UserError as error:
-            described[name] = f"(not available: {error})"
+            described[name] = f"{UNAVAILABLE}{error})"
     if group == "nemeses":
         for alias, name in NEMESIS_ALIASES.items():
             if name in described and alias not in described:
@@ -181,6 +243,5 @@ def _print_tables(tables: dict[str, dict[str, str]], as_json: bool) -> None:
         return
     for title, rows in tables.items():
         click.secho(title, bold=True)
-        width = max((len(name) for name in rows), default=0)
-        for name, text in rows.items():
-            click.echo(f"  {name:<{width}}  {text}")
+        for line in format_table(Table((), [*rows.items()])):
+            click.echo(line)

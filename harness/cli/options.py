@@ -59,12 +59,12 @@ def is_debug_flag_set() -> bool:
 
 
 def add_verbose_option(command: F) -> F:
-    """Accept `--verbose` for a command that prints the result of one run."""
+    """Accept `--verbose` for a command whose result leaves out details."""
 
     def store(context: click.Context, option: click.Parameter, given: bool) -> None:
         context.meta["chaos.verbose"] = given
 
-    text = "Print every fault of a run, and the details that otherwise only its report has."
+    text = "Print the details that the result leaves out, such as every fault of a run."
     return click.option("--verbose", is_flag=True, expose_value=False, callback=store, help=text)(command)
 
 

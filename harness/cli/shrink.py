@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -13,7 +14,6 @@ from ..api.anomalies import severity_sort_key
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.probes import pin_schedule
 from ..api.results import Result, TimelineEntry
-from ..api.text.formatting import format_count
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
@@ -38,6 +38,7 @@ from ..run.stored.stored_code import format_code_notices
 from . import options
 from .progress import Progress
 from .series_options import SeriesOptions, with_series_options
+from .shrink_output import format_json, format_text
 from .unused_options import warn_about_ineffective_flags
 
 FRESH_RUNS = 5
@@ -57,6 +58,7 @@ FRESH_RUNS = 5
 @with_series_options(
     "shrink", defaults={"--jobs": "all cores; 1 on ssh", "--budget": "5m in simulation, 30m elsewhere"}
 )
+@options.add_verbose_option
 @options.add_debug_option
 def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) -> int:
     """Minimize a failing run: reduce its faults, operations, clients, nodes and duration while keeping the
@@ -123,7 +125,10 @@ def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) ->
     often = (search.first, after) if isinstance(search, RepeatedSearch) else None
     rate = None if often is None else often[1 if shrunk.is_smaller_than_original else 0]
     test = _write_pytest_file(Path(final.dir), shrunk, final, rate)
-    _print_shrink_result(shrunk, final, test, often, as_json)
+    if as_json:
+        click.echo(format_json(shrunk, test, often))
+    else:
+        click.echo(format_text(shrunk, test, often, verbose=options.is_verbose()))
     if shrunk.interrupted:
         return INTERRUPTED
     if (
@@ -217,6 +222,9 @@ def _choose_anomaly_to_preserve(asked: str | None, found: list[str], run: Path) 
 
 def _write_pytest_file(folder: Path, shrunk: ShrinkResult, final: RunLine, often: FailureRate | None) -> Path:
     summary = next((f.summary for f in final.anomalies if f.name == shrunk.anomaly), "")
+    result = store.read_result(folder, _StoredResults)
+    alike = (a for r in result.results for a in r.anomalies if a.name == shrunk.anomaly and not a.allowed)
+    found = next(alike, None)
     spec = replace_spec_fields(shrunk.case.spec, chaos_version=get_chaos_version())
     path = folder / get_test_file_name(shrunk.anomaly, spec)
     try:
@@ -224,9 +232,10 @@ def _write_pytest_file(folder: Path, shrunk: ShrinkResult, final: RunLine, often
             render_test_file(
                 shrunk.anomaly,
                 summary,
-                _load_timeline(folder, shrunk.anomaly),
+                _load_timeline(folder, found.story if found else ()),
                 spec,
                 often,
+                (found and found.permitted_by) or None,
             ),
             encoding="utf-8",
         )
@@ -235,13 +244,8 @@ def _write_pytest_file(folder: Path, shrunk: ShrinkResult, final: RunLine, often
     return path
 
 
-def _load_timeline(folder: Path, anomaly: str) -> list[TimelineEntry]:
-    """Load the timeline of the first anomaly named `anomaly` in a stored run, and add the run's faults
-    that the timeline does not yet mention.
-    """
-    result = store.read_result(folder, _StoredResults)
-    timelines = (a.story for r in result.results for a in r.anomalies if a.name == anomaly and not a.allowed)
-    story = next(timelines, ())
+def _load_timeline(folder: Path, story: Sequence[TimelineEntry]) -> list[TimelineEntry]:
+    """Return the steps of an anomaly, with those faults of its stored run that they do not mention."""
     faults: list[TimelineEntry] = []
     for outage in find_fault_intervals(store.read_run_history(folder)):
         faults += build_fault_steps(outage)
@@ -253,52 +257,3 @@ class _StoredResults(msgspec.Struct):
     """The part of `result.json` that holds the checker results."""
 
     results: tuple[Result, ...]
-
-
-def _print_shrink_result(
-    shrunk: ShrinkResult,
-    final: RunLine,
-    test: Path,
-    often: tuple[FailureRate, FailureRate] | None,
-    as_json: bool,
-) -> None:
-    """Print the result of minimizing a failing run. On a non-deterministic backend, `often` holds the
-    failure rates of the original and the minimized run.
-    """
-    if as_json:
-        summary = {
-            "anomaly": shrunk.anomaly,
-            "before": shrunk.before,
-            "after": shrunk.final_size,
-            "runs": shrunk.runs,
-            "seconds": shrunk.seconds,
-            "exhausted": shrunk.exhausted,
-            "dir": final.dir,
-            "test": str(test),
-        }
-        if often is not None:
-            summary |= {"came_back": {"before": often[0], "after": often[1]}}
-        click.echo(msgspec.json.encode(summary).decode())
-        return
-    size = f"reduced to {shrunk.final_size}" if shrunk.is_smaller_than_original else "not reduced"
-    click.echo(f"{shrunk.anomaly}: {size}")
-    came = [
-        f"; reproduced in {each}" if each.runs else "" for each in often or (FailureRate(), FailureRate())
-    ]
-    click.echo(f"  before  {shrunk.before}{came[0]}")
-    click.echo(
-        f"  after   {shrunk.final_size}{came[1]}"
-        if shrunk.is_smaller_than_original
-        else "  nothing smaller failed"
-        + (", and the run itself was not repeated" if often and not came[0] else "")
-    )
-    click.echo(
-        f"  {format_count(shrunk.runs, 'run')} in {shrunk.seconds:g} s"
-        + (", budget spent: increase --budget or --runs to continue" if shrunk.exhausted else "")
-        + (", interrupted" if shrunk.interrupted else "")
-    )
-    for found in final.anomalies:
-        if found.name == shrunk.anomaly:
-            click.echo(f"  {found.summary}")
-    click.echo(f"run   {final.dir}")
-    click.echo(f"test  {test}")

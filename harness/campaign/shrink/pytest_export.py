@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from ...api.registry import is_adapter_file_path
-from ...api.results import TimelineEntry
+from ...api.results import TimelineEntry, UnsafeSetting
 from ...api.schedule import Fault
 from ...api.spec import Spec
 from ...run.secrets import mask_secrets_in_spec
@@ -28,8 +28,9 @@ _TEMPLATE = '''"""{anomaly} in workload {workload}.
 
 {summary}
 {story}
-Written by `chaos shrink`: the smallest failing run that it found. The test fails with this timeline until the
-bug is fixed. {again}The fixture `chaos` comes with the pytest plug-in of chaos-harness.
+Written by `chaos shrink`: the smallest failing run that it found. The test fails with this timeline until
+{fixed}.
+{again}The fixture `chaos` comes with the pytest plug-in of chaos-harness.
 """
 
 from typing import Any
@@ -51,10 +52,16 @@ def get_test_file_name(anomaly: str, spec: Spec) -> str:
 
 
 def render_test_file(
-    anomaly: str, summary: str, story: Sequence[TimelineEntry], spec: Spec, often: FailureRate | None = None
+    anomaly: str,
+    summary: str,
+    story: Sequence[TimelineEntry],
+    spec: Spec,
+    often: FailureRate | None = None,
+    cause: UnsafeSetting | None = None,
 ) -> str:
     """Return the source of a pytest file that reproduces a minimized failure. `spec` must include its
-    fault schedule. `often` is the measured failure rate if the backend is nondeterministic.
+    fault schedule. `often` is the measured failure rate if the backend is nondeterministic, and `cause` is
+    the setting that permits the anomaly.
     """
     spec = msgspec.structs.replace(mask_secrets_in_spec(spec), system=relative_adapter_path(spec.system))
 
@@ -66,7 +73,15 @@ def render_test_file(
         system = _escape_for_docstring(spec.system)
         again = _AGAIN.format(system=system, backend=spec.backend, times=times, recurrence=recurrence)
 
+    # The file has its own copy of the settings, so no change elsewhere can make such a test pass.
+    fixed = "the bug is fixed"
+    if cause is not None:
+        fixed = _escape_for_docstring(
+            f"you change {cause.setting}, which permits it, in the settings of SPEC"
+        )
+
     return _TEMPLATE.format(
+        fixed=fixed,
         anomaly=anomaly,
         workload=spec.workload,
         summary="\n".join(textwrap.wrap(_escape_for_docstring(summary), WIDTH)),

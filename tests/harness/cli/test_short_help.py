@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from importlib.metadata import entry_points
 
 import click
 import pytest
@@ -11,7 +12,7 @@ from click.testing import CliRunner
 
 from chaos_harness.harness.cli.group import COMMANDS, chaos
 from chaos_harness.harness.cli.list import SELECTED_BY_COMMANDS
-from chaos_harness.harness.cli.nemesis_list import PURPOSES, group_by_purpose
+from chaos_harness.harness.cli.purposes import PURPOSES, WORKLOAD_PURPOSES, group_by_purpose
 from chaos_harness.harness.cli.short_help import asks_for_short_help
 
 
@@ -73,6 +74,14 @@ def test_every_nemesis_with_a_purpose_exists_and_is_listed_once():
     ]
     assert sorted(listed) == sorted(json.loads(run("list", "nemeses", "--json"))["nemeses"])
     assert set(" ".join(PURPOSES.values()).split()) <= set(listed)
+
+
+@pytest.mark.long
+def test_every_bundled_workload_and_nemesis_has_a_purpose():
+    for group, purposes in (("workloads", WORKLOAD_PURPOSES), ("nemeses", PURPOSES)):
+        points = entry_points(group=f"chaos.{group}")
+        bundled = {point.name for point in points if point.module.startswith("chaos_harness.")}
+        assert set(" ".join(purposes.values()).split()) - {"any"} == bundled - {"compose", "program"}
 
 
 @pytest.mark.long

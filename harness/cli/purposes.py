@@ -1,4 +1,4 @@
-"""The output of `chaos list nemeses`: the nemeses by purpose, and which of them apply to a system."""
+"""The workloads and nemeses by what they test, and which nemeses apply to a system."""
 
 from __future__ import annotations
 
@@ -12,30 +12,41 @@ from ..campaign.definition import TestDefinition
 from ..campaign.resolution import build_test_from_user_options
 from ..run.planning.plan import resolve_plan
 
+WORKLOAD_PURPOSES = {
+    "Start here": "eos produce register append",
+    "Logs and queues": "log messages queue keyed-order offsets compacted-kv hot-key",
+    "Consumer groups": "group rebalance-storm fanout slow-consumer sink",
+    "Transactions": "txn bank wr write-skew txn-lost-update long-fork",
+    "Lost or revived data": "write-once set counter set-rmw kv-delete kv-delete-once storage",
+    "Replicas that disagree": "session causal convergence siblings cart row",
+    "Coordination": "lock watch",
+}
 PURPOSES = {
     "Start here": "any kill partition pause power clock bursts none",
     "Crashes and restarts": "leader-kill rolling-restart cluster-restart overlapping crash-at succession",
-    "Network": "slow slow-links flaky datagrams slow-messages late-messages late-requests lost-responses "
+    "Network": "slow flaky slow-links datagrams slow-messages late-messages late-requests lost-responses "
     "wandering",
     "Disks": (
-        "power-all kill-at-file power-at-file disk-error wipe slow-disk disk-full bit-flip "
+        "power-all wipe disk-full slow-disk disk-error kill-at-file power-at-file bit-flip "
         "truncate restore-old-file"
     ),
-    "Clocks and resources": "clock-scatter cpu memory",
+    "Time and resources": "absence clock-scatter cpu memory",
     "Administration": "membership upgrade failover hand-over compact defragment admin",
-    "Sequences that test replication": "unclean stale-majority stale-majority-wipe deposed-controller dense",
-    "Kafka clients and applications": "checklist error-codes outage uncommitted scale sink-failure",
+    "Replication": "unclean stale-majority stale-majority-wipe deposed-controller dense",
+    "Kafka applications": "error-codes outage uncommitted scale sink-failure checklist",
 }
-"""Heading -> its nemeses. A plugin's nemeses are listed under `OTHER`."""
+"""The nemeses under each heading, with the common ones first. Those of plugins are listed under `OTHER`."""
 OTHER = "Other"
 
 
-def group_by_purpose(descriptions: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Return heading -> nemesis -> description, without empty groups."""
+def group_by_purpose(
+    descriptions: Mapping[str, str], purposes: Mapping[str, str] = PURPOSES
+) -> dict[str, dict[str, str]]:
+    """Return heading -> name -> description, without empty groups."""
     rest = dict(descriptions)
     groups = {
         title: {name: rest.pop(name) for name in names.split() if name in rest}
-        for title, names in PURPOSES.items()
+        for title, names in purposes.items()
     }
     return {title: rows for title, rows in (groups | {OTHER: rest}).items() if rows}
 
