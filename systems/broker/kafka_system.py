@@ -19,8 +19,8 @@ from ...harness.api.settings import Value
 from ...harness.api.standard_failures import StandardFailure
 from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
+from ..clients.kafka.delivery_defaults import choose_delivery_defaults
 from ..clients.kafka.request_faults import choose_request_defaults, validate_request_types
-from ..clients.kafka.settings import choose_producer_defaults
 from ..clients.kafka.wire.error_injection import KafkaErrorInjector
 from ..clients.kafka.wire.request_matching import REQUEST_MATCHERS
 from .catalogue import HAZARDS
@@ -55,8 +55,8 @@ class KafkaSystem(System):
         # Kafka counts `min.insync.replicas` as no more than the replication factor.
         is_single = has_real_defaults(given) and str(given.get("replication.factor")) == "1"
         minimum = {"min.insync.replicas": 1} if is_single else {}
-        clients = choose_request_defaults(given) | choose_producer_defaults(given)
-        return choose_defaults(given) | clients | minimum
+        defaults = choose_defaults(given) | choose_request_defaults(given) | minimum
+        return defaults | choose_delivery_defaults(given, defaults)
 
     def get_workload_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         return REAL_WORKLOAD_DEFAULTS if has_extended_defaults(given) else {}

@@ -36,6 +36,8 @@ SETTINGS = (DEFAULTS, PROFILE, DIVISOR)
 REAL_DEFAULTS: Mapping[str, Value] = {
     "linger.ms": 5,
     "max.in.flight.requests.per.connection": 5,
+    "retry.backoff.max.ms": 1_000,
+    "producer.awaits.broker.timeout": True,
     "detect.truncation": True,
     "log.segment.bytes": 1 << 30,
     "log.retention.check.interval.ms": 300_000,

@@ -44,22 +44,25 @@ from .least_loaded import prefer_least_loaded
 from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
-from .pipelining import DeliveryLimits
+from .pipelining import Backoff, DeliveryLimits
 from .producer import AiokafkaProducer
 from .rebootstrap import add_rebootstrap
 from .replies import report_impossible_replies
 from .settings import (
     AIOKAFKA_PLAIN,
+    AWAITS_BROKER,
     CLIENT_SETTINGS,
     CONSUMER_PROTOCOL,
     DETECT_TRUNCATION,
     ENFORCES_TIMEOUT,
     GIVES_UP,
+    MAX_BACKOFF,
 )
 
 CREATE_TOPIC_TIMEOUT_S = 60.0
 _DEFAULTS: dict[str, Any] = {setting.name: setting.default for setting in CLIENT_SETTINGS}
 _TOPIC_REQUEST_MS = 3000
+_HEAD_START_MS = 100
 
 
 class AiokafkaLog:
@@ -217,6 +220,8 @@ class AiokafkaLog:
                 adds_all_partitions=config["transaction.add.partitions"] == "all",
                 negotiates_init=self.negotiates_init,
                 limits=self._choose_delivery_limits(),
+                backoff=self._choose_backoff(),
+                broker_timeout_ms=self._choose_broker_timeout_ms(),
             )
         producer = AiokafkaProducer(
             library,
@@ -237,6 +242,21 @@ class AiokafkaLog:
         timeout_ms = config["delivery.timeout.ms"]
         is_reached = config[ENFORCES_TIMEOUT] and timeout_ms < config.get("op.timeout.ms", 0)
         return DeliveryLimits(timeout_ms / 1000 if is_reached else None, config["retries"])
+
+    def _choose_backoff(self) -> Backoff | None:
+        if not (max_ms := self._config[MAX_BACKOFF]):
+            return None
+        return Backoff(self._config["retry.backoff.ms"] / 1000, max_ms / 1000, random.Random(self._host))
+
+    def _choose_broker_timeout_ms(self) -> int:
+        """Return the timeout in a produce request, after which the broker responds with REQUEST_TIMED_OUT.
+
+        The Java client gives the broker its own timeout, but checks that only when its network thread wakes
+        up, which this response usually causes. aiokafka's timer is exact, so the broker needs a head start.
+        """
+        timeout_ms: int = self._config["request.timeout.ms"]
+        head_start_ms = min(_HEAD_START_MS, timeout_ms // 10) if self._config[AWAITS_BROKER] else 0
+        return timeout_ms - head_start_ms
 
     async def consumer(self, *, group: str | None = None, isolation: str | None = None) -> Consumer:
         consumer = AiokafkaConsumer(

@@ -25,9 +25,10 @@ from ....harness.api.system import ClusterView
 from ....harness.api.topology import Topology
 from ....harness.api.wire_protocol import PROBE_HOST, PROBE_TIMEOUT, Feature, Monitor, WireProtocol
 from . import guarantees, health, leaders, request_faults
+from .delivery_defaults import choose_delivery_defaults
 from .features import MAX_PARTITIONS, FeatureTrial, is_partition_count
 from .negotiation import BrokerProbe
-from .settings import CLIENT_SETTINGS, choose_producer_defaults
+from .settings import CLIENT_SETTINGS
 from .wire.error_injection import KafkaErrorInjector
 from .wire.request_matching import API_KEYS, REQUEST_MATCHERS
 
@@ -96,7 +97,7 @@ class KafkaProtocol(WireProtocol):
         return {REPLICAS.name: min(count, int(REPLICAS.default))}
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        defaults = request_faults.choose_request_defaults(given) | choose_producer_defaults(given)
+        defaults = request_faults.choose_request_defaults(given) | choose_delivery_defaults(given)
         if limit := MAX_PARTITIONS.parse(MAX_PARTITIONS.read(given)):
             settings = (s for _, workload in registry.load_available("workloads") for s in workload.settings)
             defaults |= {s.name: min(s.default, limit) for s in settings if is_partition_count(s.name)}

@@ -50,7 +50,7 @@ from aiokafka.protocol.transaction import EndTxnRequest
 from aiokafka.structs import OffsetAndMetadata, TopicPartition
 from aiokafka.util import create_future
 
-from .pipelining import Accumulator, DeliveryLimits, PipeliningSender, ProduceHandler
+from .pipelining import Accumulator, Backoff, DeliveryLimits, PipeliningSender, ProduceHandler
 from .protocol import EndTxn, InitProducerId, OffsetFetch, TxnOffsetCommit
 from .stable_offsets import limit_to_stable
 from .stale_leaders import FETCH, StaleLeaderFilter, StaleSequenceFilter
@@ -310,6 +310,8 @@ class Producer(AIOKafkaProducer):
         adds_all_partitions: bool = True,
         negotiates_init: bool = False,
         limits: DeliveryLimits | None = None,
+        backoff: Backoff | None = None,
+        broker_timeout_ms: int | None = None,
         **options: Any,
     ) -> None:
         """Create the producer.
@@ -318,6 +320,7 @@ class Producer(AIOKafkaProducer):
         `most_in_flight` limits concurrent produce requests per broker. If `adds_all_partitions` is False,
         only the first partition of a transaction is registered with the coordinator. With `negotiates_init`,
         InitProducerId has version 4 if the broker lists it, as in librdkafka, and not aiokafka's version 0.
+        `broker_timeout_ms` is how long a broker may wait for its followers, by default the request timeout.
         """
         super().__init__(**options)
         plain: TransactionManager | None = self._txn_manager
@@ -344,8 +347,9 @@ class Producer(AIOKafkaProducer):
             txn_manager=self._txn_manager,
             message_accumulator=self._message_accumulator,
             retry_backoff_ms=options["retry_backoff_ms"],
-            request_timeout_ms=options["request_timeout_ms"],
+            request_timeout_ms=broker_timeout_ms or options["request_timeout_ms"],
         )
+        self._sender.backoff = backoff
         self._sender.transaction_version = transaction_version
         self._sender.most_in_flight = most_in_flight
         self._sender.negotiates_init = negotiates_init

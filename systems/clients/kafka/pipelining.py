@@ -15,6 +15,7 @@ TransactionManager):
 - A batch fails after `delivery.timeout.ms`, whether it is queued or in flight, or once it has used up its
   `retries`. Its transaction fails with it. If that leaves a gap in the sequence numbers, an idempotent
   producer recovers as above.
+- The delay before a retry doubles with each failed attempt, up to `retry.backoff.max.ms` (KIP-580).
 
 One rule is added. A leader accepts any sequence number from a producer that it does not know, so a new leader
 gets no later batch of a partition while the first one is unfinished at the old leader.
@@ -24,6 +25,7 @@ from __future__ import annotations
 
 import collections
 import math
+import random
 import struct
 import weakref
 from collections.abc import Iterator
@@ -44,6 +46,24 @@ _CRC_COVERS_FROM = 21
 _PRODUCER, _PRODUCER_AT = struct.Struct(">qhi"), 43
 """Producer id, epoch and base sequence in a record batch (magic 2)."""
 BATCH_ID = slice(_PRODUCER_AT, _PRODUCER_AT + _PRODUCER.size)
+JITTER = 0.2
+"""The share by which a growing backoff varies, as in the Java client's `ExponentialBackoff`."""
+_MAX_DOUBLINGS = 62
+
+
+@dataclass(frozen=True)
+class Backoff:
+    """The delay before a failed batch is sent again."""
+
+    first_s: float
+    max_s: float
+    rng: random.Random
+
+    def draw_s(self, failures: int) -> float:
+        if self.first_s >= self.max_s:
+            return self.max_s
+        grown_s = min(self.first_s * 2.0 ** min(failures - 1, _MAX_DOUBLINGS), self.max_s)
+        return min(grown_s * self.rng.uniform(1 - JITTER, 1 + JITTER), self.max_s)
 
 
 @dataclass(frozen=True)
@@ -82,6 +102,9 @@ class Accumulator(MessageAccumulator):
         """Count a failed attempt, and return True if the batch may be sent again."""
         self._failures[batch] = self._failures.get(batch, 0) + 1
         return self._failures[batch] <= self.limits.retries
+
+    def count_failures(self, batch: MessageBatch) -> int:
+        return self._failures.get(batch, 0)
 
     def reset_partition_sequence_numbers(self, partition: TopicPartition) -> None:
         """Resend the partition's in-flight batches with the current producer id and epoch, numbered from
@@ -209,6 +232,8 @@ class PipeliningSender(Sender):
     """
 
     most_in_flight = 1
+    backoff: Backoff | None = None
+    """None keeps aiokafka's constant delay."""
     _message_accumulator: Accumulator
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -265,6 +290,7 @@ class ProduceHandler(SendProduceReqHandler):
     def __init__(self, sender: PipeliningSender, batches: dict[Any, Any]) -> None:
         super().__init__(sender, batches)
         self._held: list[TopicPartition] = []
+        self._most_failures = 0
 
     async def do(self, node_id: int) -> None:
         await super().do(node_id)
@@ -292,7 +318,16 @@ class ProduceHandler(SendProduceReqHandler):
         if again:
             self._held.append(batch.tp)
             self._sender.pause_partition(batch.tp)
+        if again and is_attempt:
+            self._extend_backoff(batch)
         return bool(again)
+
+    def _extend_backoff(self, batch: MessageBatch) -> None:
+        """Let the request's batches wait together, for the backoff of the one that has failed most often."""
+        failures = self._sender._message_accumulator.count_failures(batch)
+        if self._sender.backoff is not None and failures > self._most_failures:
+            self._most_failures = failures
+            self._default_backoff = self._sender.backoff.draw_s(failures)
 
     def _recover_from_sequence_error(self, batch: MessageBatch) -> bool:
         """Handle a sequence number error (KIP-360) and return True if the batch should be retried."""

@@ -8,14 +8,10 @@ Settings that aiokafka lacks are emulated if they affect correctness: `retries`,
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from msgspec.structs import replace
 
 from ....harness.api.config.log_settings import ISOLATION_LEVEL, TRANSACTION_TIMEOUT
-from ....harness.api.config.real_defaults import has_real_defaults
-from ....harness.api.settings import Ignored, Scope, Setting, Usage, Value, ignored_unless, ignored_with
+from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
 
 producer, consumer = Scope("producer"), Scope("consumer")
 
@@ -28,8 +24,8 @@ MOST_IN_FLIGHT_IN_ORDER = 5
 """Number of recent batches per producer among which a broker can detect a retry."""
 GIVES_UP = "producer.gives.up"
 ENFORCES_TIMEOUT = "delivery.timeout.enforced"
-_DEFAULT_DELIVERY_MS = (15_000, 120_000)
-"""That of chaos, and that of the Java client."""
+AWAITS_BROKER = "producer.awaits.broker.timeout"
+MAX_BACKOFF = "retry.backoff.max.ms"
 STRATEGIES = ("range", "roundrobin", "sticky", COOPERATIVE)
 _JAVA_PACKAGE = "org.apache.kafka.clients.consumer"
 _LIBRDKAFKA_RESETS = {
@@ -41,13 +37,6 @@ _LIBRDKAFKA_RESETS = {
 }
 _ASSIGNING_WORKLOADS = ("fanout", "sink", "slow-consumer")
 """They commit offsets for a group, but assign their own partitions."""
-
-
-def choose_producer_defaults(given: Mapping[str, Any]) -> dict[str, Value]:
-    """Return the defaults that decide when a send ends."""
-    # A test raises op.timeout.ms to wait for a late retry, which a timeout that it never chose would prevent.
-    is_chosen = has_real_defaults(given) or "delivery.timeout.ms" in given or GIVES_UP in given
-    return {ENFORCES_TIMEOUT: False} if "op.timeout.ms" in given and not is_chosen else {}
 
 
 def _has_transactions(usage: Usage) -> bool:
@@ -65,10 +54,10 @@ def _is_idempotent(usage: Usage) -> bool:
     return bool(usage.config["enable.idempotence"]) and usage.config["acks"] == "all"
 
 
-def _outlasts_operations(usage: Usage) -> bool:
-    """Return True if the delivery timeout was chosen, but chaos replaces a producer before it passes."""
-    timeout_ms = usage.config["delivery.timeout.ms"]
-    return timeout_ms >= usage.config["op.timeout.ms"] and timeout_ms not in _DEFAULT_DELIVERY_MS
+def _never_retries(usage: Usage) -> bool:
+    """Return True if an idempotent producer gives up after its first attempt."""
+    config = usage.config
+    return _is_idempotent(usage) and not config["retries"] and config[GIVES_UP] and not _PLAIN.applies(usage)
 
 
 _NO_TRANSACTIONS = Ignored(
@@ -98,6 +87,25 @@ GROUP_PROTOCOL = consumer(
     "partitions and the broker sets the timeouts (group.consumer.session.timeout.ms)",
     choices=("classic", CONSUMER_PROTOCOL),
     ignored=(_NO_MEMBERS,),
+)
+DELIVERY_TIMEOUT = producer(
+    "delivery.timeout.ms",
+    15_000,
+    "time after which a send fails with an unknown outcome; the Java client rejects a value below "
+    "request.timeout.ms + linger.ms, whereas librdkafka and chaos accept it",
+    minimum=1,
+    ignored=(
+        _PLAIN_IDEMPOTENT,
+        Ignored(
+            "unless it is below op.timeout.ms, after which chaos gives up: raise op.timeout.ms",
+            lambda usage: usage.config["delivery.timeout.ms"] >= usage.config["op.timeout.ms"],
+        ),
+    ),
+)
+EXTENDS_OPERATIONS = Scope("harness")(
+    "op.timeout.extended",
+    True,
+    "Whether `defaults=real` raises op.timeout.ms above a delivery.timeout.ms that you set, of up to an hour",
 )
 CLIENT_SETTINGS: tuple[Setting, ...] = (
     producer(
@@ -132,6 +140,10 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
                 lambda usage: usage.config["enable.idempotence"] and not _is_idempotent(usage),
             ),
             Ignored(
+                "with retries=0, which leaves no retry to detect, and the Java client rejects the pair",
+                _never_retries,
+            ),
+            Ignored(
                 "by the transactional producers, which are always idempotent: only the others use it",
                 lambda usage: not usage.config["enable.idempotence"] and _has_transactions(usage),
             ),
@@ -150,20 +162,7 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
             ),
         ),
     ),
-    producer(
-        "delivery.timeout.ms",
-        15_000,
-        "time after which a send fails with an unknown outcome; the Java client rejects a value below "
-        "request.timeout.ms + linger.ms, whereas librdkafka and chaos accept it",
-        minimum=1,
-        ignored=(
-            _PLAIN_IDEMPOTENT,
-            Ignored(
-                "unless it is below op.timeout.ms, after which chaos gives up: raise op.timeout.ms",
-                _outlasts_operations,
-            ),
-        ),
-    ),
+    DELIVERY_TIMEOUT,
     producer(
         GIVES_UP,
         True,
@@ -176,6 +175,14 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         "end every send at delivery.timeout.ms; otherwise only a failed attempt without idempotence or in a "
         "transaction does. The default is false if a test with short defaults sets op.timeout.ms, but not "
         "delivery.timeout.ms",
+    ),
+    EXTENDS_OPERATIONS,
+    producer(
+        AWAITS_BROKER,
+        False,
+        "let a broker's REQUEST_TIMED_OUT arrive before the producer's own timeout, as it usually does in "
+        "the Java client. With one request in flight, the producer then stays with a leader that is cut off",
+        ignored=(_PLAIN, _DRIVER),
     ),
     producer(
         "linger.ms",
@@ -207,7 +214,23 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         minimum=1,
     ),
     producer(
-        "retry.backoff.ms", 100, "delay between retries, which does not grow as in the Java client", minimum=1
+        "retry.backoff.ms",
+        100,
+        "delay before the first retry",
+        minimum=1,
+        ignored=(
+            Ignored(
+                f"by producers above {MAX_BACKOFF}, as in the Java client",
+                lambda usage: 0 < usage.config[MAX_BACKOFF] < usage.config["retry.backoff.ms"],
+            ),
+        ),
+    ),
+    producer(
+        MAX_BACKOFF,
+        0,
+        "longest delay between the retries of a batch, which doubles with each one; 0 keeps it constant",
+        minimum=0,
+        ignored=(_PLAIN, _DRIVER),
     ),
     producer(
         "producer.clock.offset.ms",

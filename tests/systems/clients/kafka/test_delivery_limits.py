@@ -11,6 +11,7 @@ from aiokafka.errors import KafkaError
 from chaos_harness.harness.api.capabilities import Expired
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.ineffective_options import describe_ignored_settings
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.systems.clients.kafka.simulated import Simulated, read_all, simulate
@@ -18,6 +19,7 @@ from tests.systems.clients.kafka.simulated import Simulated, read_all, simulate
 pytestmark = pytest.mark.long
 
 OUTAGE_S = 2.5
+REAL: dict[str, Any] = {"defaults": "real"}
 SHORT = {"delivery.timeout.ms": 1_000, "op.timeout.ms": 10_000, "batch.size": 80}
 
 
@@ -101,6 +103,42 @@ def test_only_a_chosen_timeout_ends_a_long_operation(
 ) -> None:
     spec = Spec(workload="produce", settings={"op.timeout.ms": 200_000, **settings}, chaos_version=version)
     assert resolve_plan(spec).spec.config["delivery.timeout.enforced"] is is_enforced
+
+
+@pytest.mark.parametrize(
+    ("settings", "version", "op_timeout_ms", "warns"),
+    [
+        (REAL, "", 80_000, False),
+        (REAL | {"delivery.timeout.ms": 79_000}, "", 80_000, False),
+        (REAL | {"delivery.timeout.ms": 80_000}, "", 85_000, False),
+        (REAL | {"message.timeout.ms": 300_000}, "", 305_000, False),
+        (REAL | {"delivery.timeout.ms": 2**31 - 1}, "", 80_000, True),
+        (REAL | {"delivery.timeout.ms": 120_000, "op.timeout.ms": 90_000}, "", 90_000, True),
+        (REAL | {"delivery.timeout.ms": 120_000}, "0.14.0", 80_000, True),
+        ({"delivery.timeout.ms": 120_000}, "", 10_000, True),
+        ({"delivery.timeout.ms": 15_000}, "", 10_000, True),
+    ],
+)
+def test_a_given_timeout_is_never_shortened_silently(
+    settings: dict[str, Any], version: str, op_timeout_ms: int, warns: bool
+) -> None:
+    spec = Spec(workload="produce", settings=settings, chaos_version=version)
+    config = resolve_plan(spec).spec.config
+    assert config["op.timeout.ms"] == op_timeout_ms < config["stall.timeout.ms"]
+    assert ("delivery.timeout.ms" in describe_ignored_settings(spec)) is warns
+
+
+@pytest.mark.parametrize(
+    ("settings", "warns"),
+    [
+        ({"enable.idempotence": True, "retries": 0}, True),
+        ({"enable.idempotence": True, "retries": 1}, False),
+        ({"enable.idempotence": False, "retries": 0}, False),
+        ({"retries": 0}, False),
+    ],
+)
+def test_idempotence_without_retries_gets_a_warning(settings: dict[str, Any], warns: bool) -> None:
+    assert bool(describe_ignored_settings(Spec(workload="produce", settings=settings))) is warns
 
 
 @pytest.mark.parametrize(

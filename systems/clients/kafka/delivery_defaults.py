@@ -1,0 +1,37 @@
+"""Chooses which timeout ends a send: the producer's `delivery.timeout.ms` or the harness's `op.timeout.ms`.
+
+The one that the user has set takes precedence over the default of the other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ....harness.api.config.real_defaults import has_real_defaults
+from ....harness.api.durations import OP_TIMEOUT, derive_waits
+from ....harness.api.settings import Value
+from .settings import DELIVERY_TIMEOUT, ENFORCES_TIMEOUT, EXTENDS_OPERATIONS, GIVES_UP
+
+MAX_AWAITED_MS = 3_600_000
+"""A longer delivery timeout stands for an infinite one, which must not keep a run from ending."""
+MARGIN_MS = 5_000
+
+
+def choose_delivery_defaults(
+    given: Mapping[str, Any], defaults: Mapping[str, Value] = {}
+) -> dict[str, Value]:
+    """Return the values that replace the system's other `defaults`."""
+    if OP_TIMEOUT.name in given:
+        # A test raises it to wait for a late retry, which a timeout that it never chose would prevent.
+        is_chosen = has_real_defaults(given) or DELIVERY_TIMEOUT.name in given or GIVES_UP in given
+        return {} if is_chosen else {ENFORCES_TIMEOUT: False}
+
+    may_extend = has_real_defaults(given) and EXTENDS_OPERATIONS.parse(EXTENDS_OPERATIONS.read(given))
+    if not may_extend or DELIVERY_TIMEOUT.name not in given:
+        return {}
+    delivery_ms = int(DELIVERY_TIMEOUT.parse(given[DELIVERY_TIMEOUT.name]))
+    if not OP_TIMEOUT.read(defaults) <= delivery_ms <= MAX_AWAITED_MS:
+        return {}
+    # An operation may take two of the harness's units, and its other waits must grow with it.
+    return {**derive_waits((delivery_ms + MARGIN_MS) // 2)}
