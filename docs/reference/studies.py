@@ -54,8 +54,8 @@ and 2 s, these are the reasons:
 
 The Java client changes the answer as follows:
 
-- **A leader that is cut off can cost it the whole cut.** If the broker's `REQUEST_TIMED_OUT` arrives before
-  the producer's own timeout, it retries at the same broker, and does not look for a new leader.
+- **A leader that is cut off costs it the whole cut if it waits for each send.** The model
+  [shows both kinds of producer](kafka-models.md#the-producer).
 - With `acks=1` it loses three times as much, only because its test sends every record to the one partition.
 - After a broker is killed, its writes resumed almost 3 s later than those of the bundled client. One run of
   each cannot separate that from the time that Kafka takes to notice.

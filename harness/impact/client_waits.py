@@ -1,6 +1,7 @@
 """Measures how long the clients waited that a fault struck.
 
-The outages describe the cluster, so they are zero if only some clients cannot reach it.
+The outages describe the cluster, so they are zero if only some clients cannot reach it, and end although some
+clients stay with a former leader.
 """
 
 from __future__ import annotations
@@ -13,9 +14,13 @@ from msgspec.structs import replace
 from ..api.history.history import History
 from ..api.history.op_kinds import has_only_polled
 from ..api.history.ops import Operation
-from ..api.impact import FaultSpan, Impact
+from ..api.impact import FaultSpan, Impact, Measure
 from ..api.topology import CLIENT_HOST_PREFIX
 from .spans import SECOND
+
+WAITING_PRODUCER = "stall of a Java producer that waits for each send"
+MARGIN_S = 5.0
+"""A send that outlasts an outage by less may only have waited for its next retry."""
 
 
 def add_client_waits(impact: Impact, history: History, clients: int) -> Impact:
@@ -41,6 +46,22 @@ def add_client_waits(impact: Impact, history: History, clients: int) -> Impact:
 
     faults = tuple(add_wait(span) if _cuts_off_clients(span) else span for span in impact.faults)
     return replace(impact, faults=faults)
+
+
+def measure_waiting_producer(impact: Impact) -> Iterator[Measure]:
+    """Yield the longest send during a partition of the nodes, if it outlasted that fault's write outage.
+
+    The workload waits for each send, whereas the probes keep sending, and so look for a new leader.
+    """
+    stalls_s = [
+        wait.seconds
+        for span in impact.faults
+        if span.identity and span.identity.kind == "partition" and not _cuts_off_clients(span)
+        if (wait := span.longest_wait) and wait.operation == "send"
+        if span.writes and 0 < span.writes.longest_s < wait.seconds - MARGIN_S
+    ]
+    if stalls_s:
+        yield Measure(WAITING_PRODUCER, max(stalls_s), "s")
 
 
 def _cuts_off_clients(span: FaultSpan) -> bool:

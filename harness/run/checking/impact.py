@@ -9,6 +9,7 @@ import msgspec
 
 from ...api import registry
 from ...api.checker import CheckContext
+from ...api.config.log_settings import AWAITS_BROKER
 from ...api.config.profiles import merge_profile_with_user_settings
 from ...api.config.real_defaults import DEFAULTS, REAL, has_real_defaults
 from ...api.diagnosis.blame import fill_default_settings
@@ -19,7 +20,7 @@ from ...api.results import Result
 from ...api.settings import Value
 from ...api.spec import Spec
 from ...api.system import System
-from ...impact.client_waits import add_client_waits
+from ...impact.client_waits import add_client_waits, measure_waiting_producer
 from ...impact.evidence import collect_evidence, get_kinds
 from ...impact.leaders import find_deposing_faults
 from ...impact.loss import add_loss
@@ -56,9 +57,10 @@ def measure_impact(
     )
 
     own = workload.measure(history, msgspec.structs.replace(context, config=config), results)
+    is_like_java = config.get(AWAITS_BROKER) and config["client"] == "aiokafka" and not spec.driver
     return msgspec.structs.replace(
         service,
-        measures=tuple(own[:MAX_MEASURES]),
+        measures=(*own[:MAX_MEASURES], *(measure_waiting_producer(service) if is_like_java else ())),
         cpu_wait_share=context.probing.cpu_wait_share if context.probing else None,
         simulated=registry.is_simulated(spec.backend),
         timeouts=dict(system.list_short_timeouts(config, workload.get_required_capabilities(config))),

@@ -27,7 +27,7 @@ from ....harness.api.capabilities import (
     TopicPartition,
 )
 from ....harness.api.clients.log_records import adapt_producer
-from ....harness.api.config.log_settings import COMPRESSION, RECORD_FIELDS, VARIED_FETCHES
+from ....harness.api.config.log_settings import AWAITS_BROKER, COMPRESSION, RECORD_FIELDS, VARIED_FETCHES
 from ....harness.api.errors import UserError
 from ....harness.api.node import Address
 from ....harness.api.probes import is_probe
@@ -50,7 +50,6 @@ from .rebootstrap import add_rebootstrap
 from .replies import report_impossible_replies
 from .settings import (
     AIOKAFKA_PLAIN,
-    AWAITS_BROKER,
     CLIENT_SETTINGS,
     CONSUMER_PROTOCOL,
     DETECT_TRUNCATION,

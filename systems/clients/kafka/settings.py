@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ....harness.api.config.log_settings import ISOLATION_LEVEL, TRANSACTION_TIMEOUT
+from ....harness.api.config.log_settings import AWAITS_BROKER, ISOLATION_LEVEL, TRANSACTION_TIMEOUT
 from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
 
 producer, consumer = Scope("producer"), Scope("consumer")
@@ -24,7 +24,6 @@ MOST_IN_FLIGHT_IN_ORDER = 5
 """Number of recent batches per producer among which a broker can detect a retry."""
 GIVES_UP = "producer.gives.up"
 ENFORCES_TIMEOUT = "delivery.timeout.enforced"
-AWAITS_BROKER = "producer.awaits.broker.timeout"
 MAX_BACKOFF = "retry.backoff.max.ms"
 STRATEGIES = ("range", "roundrobin", "sticky", COOPERATIVE)
 _JAVA_PACKAGE = "org.apache.kafka.clients.consumer"

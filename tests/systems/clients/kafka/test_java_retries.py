@@ -12,6 +12,7 @@ from aiokafka.errors import KafkaError
 from chaos_harness.harness.api.capabilities import DefiniteFailure, Indeterminate
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.impact.client_waits import WAITING_PRODUCER
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.clients.kafka.pipelining import Backoff
 from tests.systems.clients.kafka.simulated import Simulated, simulate
@@ -69,6 +70,10 @@ def test_only_a_second_request_in_flight_leads_away_from_a_cut_leader(
     spec = Spec(
         workload="produce", rate=5, time_limit_ms=13_000, schedule=Schedule(faults=(cut,)), settings=settings
     )
-    (span,) = execute_spec(spec, root=None).result.impact.faults
+    impact = execute_spec(spec, root=None).result.impact
+    (span,) = impact.faults
     waits_s = {"send": span.longest_wait.seconds, "probes": span.writes.longest_s}
     assert [name for name, seconds in waits_s.items() if seconds > CUT_S - 1] == stay
+    # The figure is shown only if the outage of the probes would hide it.
+    stalls_s = [measure.value for measure in impact.measures if measure.name == WAITING_PRODUCER]
+    assert stalls_s == [waits_s["send"]] * (stay == ["send"])
