@@ -23,6 +23,8 @@ LEVELS = {"ONE": 1, "TWO": 2, "QUORUM": 2, "ALL": 3}
 REGISTER_CAPABILITIES = frozenset({"key-value", "compare-and-set"})
 REPEATED_WRITE_ANOMALIES = (Cause.REPEATED, Cause.STALE_COPY)
 """A write that is applied again brings back an old value, which readers cannot tell from a stale replica."""
+SKEW_ANOMALIES = (Cause.CLOCK, "nonlinearizable")
+"""If the latest timestamp wins, a register discards a later write from a clock that is behind."""
 CLIENT_SETTINGS = (
     table(
         "read_repair", "BLOCKING", "Whether reads repair replicas that differ", choices=("BLOCKING", "NONE")
@@ -50,7 +52,6 @@ CLIENT_SETTINGS = (
 
 class CqlGuarantees(SafeSettings):
     safe: Mapping[str, tuple[Any, str]] = {
-        "cassandra.clocks.apart.ms": (0, Cause.CLOCK),
         "cassandra.retries": (0, Cause.REPEATED),
         "read_repair": ("BLOCKING", Cause.STALE_COPY),
     }
@@ -63,13 +64,15 @@ class CqlGuarantees(SafeSettings):
             # Lightweight transactions do not depend on consistency levels, timestamps or read repair.
             return
         if strain.clocks_moved:
-            # The nodes stamp the writes, and the latest timestamp wins.
-            yield Cost("cassandra.lightweight", False, True if registers else None, (Cause.CLOCK,))
+            note = "writes are ordered by their timestamps, and a clock was skewed"
+            yield Cost("cassandra.lightweight", False, True if registers else None, SKEW_ANOMALIES, note=note)
         lower, higher = sorted(("cassandra.reads", "cassandra.writes"), key=lambda name: LEVELS[config[name]])
         if LEVELS[config[lower]] + LEVELS[config[higher]] <= LEVELS["ALL"]:
             # The level that is safe if the other setting stays unchanged.
             safe = "ALL" if LEVELS[config[higher]] == LEVELS["ONE"] else "QUORUM"
             yield Cost(lower, config[lower], safe, (Cause.STALE_COPY,))
+        if apart_ms := config["cassandra.clocks.apart.ms"]:
+            yield Cost("cassandra.clocks.apart.ms", apart_ms, 0, SKEW_ANOMALIES)
         for cost in super().get_permitted_anomalies(config, strain):
             if not registers or cost.setting != "cassandra.retries":
                 yield cost

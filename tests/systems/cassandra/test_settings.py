@@ -48,6 +48,22 @@ def test_a_skewed_clock_excuses_only_ordinary_writes(lightweight, blamed):
     assert [cost.setting for cost in CassandraSystem().get_permitted_anomalies(config, strain)] == blamed
 
 
+@pytest.mark.parametrize(
+    ("given", "is_skewed", "blamed"),
+    [
+        ({}, True, ["cassandra.lightweight"]),
+        ({"cassandra.clocks.apart.ms": 500}, False, ["cassandra.clocks.apart.ms"]),
+        ({}, False, []),
+        ({"cassandra.lightweight": True, "cassandra.clocks.apart.ms": 500}, True, []),
+    ],
+)
+def test_last_write_wins_explains_a_nonlinearizable_register_only_with_skew(given, is_skewed, blamed):
+    config = parse_settings_and_fill_defaults(CassandraSystem.settings, given)
+    strain = Strain(clocks_moved=is_skewed, requires=frozenset({"key-value"}))
+    costs = CassandraSystem().get_permitted_anomalies(config, strain)
+    assert [cost.setting for cost in costs if "nonlinearizable" in cost.permits] == blamed
+
+
 def test_fewer_nodes_than_copies_are_rejected() -> None:
     with pytest.raises(UserError, match="--nodes 3"):
         plan.resolve_plan(Spec(system="cassandra", workload="set", backend="local", nodes=2))
