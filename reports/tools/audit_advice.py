@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator, Sequence
 from math import inf
 from typing import NamedTuple
@@ -15,8 +14,7 @@ from ...harness.tools.audit.experiments.assessment import RiskResult
 from ...harness.tools.audit.experiments.fixes import Fix, format_settings_change
 from ...harness.tools.audit.experiments.side_effects import SideEffect
 from ...harness.tools.audit.run import AuditResult
-from ..advice import LABEL_WIDTH, format_advice
-from ..impact import describe_change
+from ..account.failure import compare_impacts
 
 MAX_NAMED_TOPICS = 3
 MAX_INLINE_LENGTH = 160
@@ -56,13 +54,13 @@ def describe_inline(advice: Advice) -> str:
     return advice.question or (text if len(text) <= MAX_INLINE_LENGTH else "")
 
 
-def name_fix(fix: Fix) -> str:
-    topics = f" ({name_topics(fix.topics)})" if fix.topics else ""
-    return f"{'Fix' if fix.required else 'Optional fix'} for {', '.join(fix.prevents)}{topics}"
+def name_scope(fix: Fix) -> str:
+    return ", ".join(fix.prevents) + (f" ({name_topics(fix.topics)})" if fix.topics else "")
 
 
 def describe_fix(fix: Fix) -> str:
-    return f"{name_fix(fix)}: {format_settings_change(fix.change)}"
+    kind = "Fix" if fix.required else "Optional fix"
+    return f"{kind} for {name_scope(fix)}: {format_settings_change(fix.change)}"
 
 
 def build_fix_block(fix: Fix) -> Block:
@@ -100,7 +98,7 @@ def describe_cost(fix: Fix) -> str:
 
 
 def describe_impacts(failure: str, before: Impact, after: Impact) -> str:
-    change = describe_change(before, after)
+    change = "; ".join(f"{name} {old} -> {new}" for name, old, new in compare_impacts(before, after))
     return change and f"under {failure}{', in simulation' * after.simulated}: {change}"
 
 
@@ -157,19 +155,3 @@ def list_deciding_blocks(result: AuditResult) -> Iterator[Block]:
     for flaw in result.flaws:
         if flaw.decides and flaw.advice and flaw.advice.safe_steps:
             yield Block(f"{flaw.name}, a known flaw of {flaw.release}", flaw.advice, (flaw.name,))
-
-
-def wrap_advice(advice: Advice, width: int, indent: str = "  ") -> list[str]:
-    """Return the lines of `advice` for a terminal. Commands stay on one line, so that they can be copied."""
-    hanging = indent + " " * (LABEL_WIDTH + 1)
-    return [
-        wrapped
-        for line in format_advice(advice, indent)
-        for wrapped in (
-            [line]
-            if line[: len(hanging)].strip() in ("run", "check", "")
-            else textwrap.wrap(
-                line, width, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False
-            )
-        )
-    ]

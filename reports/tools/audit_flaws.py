@@ -22,7 +22,7 @@ def select_for_summary(flaws: Iterable[FlawResult]) -> list[FlawResult]:
 
 
 def choose_heading(flaw: FlawResult) -> str:
-    return f"Risks from known flaws of {flaw.release}, which decide the verdict only with --tolerate NAME"
+    return f"{flaw.release} has known flaws, which decide the verdict only with --tolerate NAME"
 
 
 def describe_harm(flaw: FlawResult) -> str:

@@ -15,10 +15,10 @@ MAX_GOALS = 3
 CAUTION = "The steps are in the report, with their safe order and their costs."
 
 
-def describe_goals(result: AuditResult) -> str:
+def describe_goals(result: AuditResult, *, caution: bool = True) -> str:
     """Return sentences with the goals of the required fixes and the open risks, or nothing if there are none.
 
-    A goal lacks the warnings of its steps, so the text refers to them.
+    A goal lacks the warnings of its steps, so the text refers to them, unless the caller does.
     """
     if result.verdict is Verdict.VALID:
         return ""
@@ -53,5 +53,5 @@ def describe_goals(result: AuditResult) -> str:
     goals = [f"for {name_topics(names)}, {goal}" if names else goal for goal, names in topics.items()]
     if len(goals) > MAX_GOALS:
         goals[MAX_GOALS:] = [f"{len(goals) - MAX_GOALS} more in the report"]
-    caution = f" {CAUTION}" if any(map(has_warnings, every)) else ""
-    return f"{'; '.join(goals)}.{caution}" if goals else ""
+    pointer = f" {CAUTION}" if caution and any(map(has_warnings, every)) else ""
+    return f"{'; '.join(goals)}.{pointer}" if goals else ""

@@ -86,8 +86,8 @@ def _format_amount(limit: Limit, amount: int) -> str:
 
 def choose_heading(limits: Iterable[LimitResult]) -> str:
     if any(map(describe_caveat, limits)):
-        return "Limits, tested just below and just above unless noted"
-    return "Limits, each tested just below and just above"
+        return "how long a party may be away, tested just below and just above unless noted"
+    return "how long a party may be away, each tested just below and just above"
 
 
 def list_columns(limit: Limit) -> tuple[str, str, str, str]:

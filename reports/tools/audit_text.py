@@ -5,25 +5,28 @@ The HTML page uses the same sentences.
 
 from __future__ import annotations
 
-import os
-import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from ...harness.api.registry import is_simulated
 from ...harness.api.results import Verdict
+from ...harness.api.text.formatting import format_count, shorten_path
 from ...harness.tools.audit.experiments.assessment import RiskResult, TopicResult
 from ...harness.tools.audit.experiments.fixes import Fix, format_settings_change
-from ...harness.tools.audit.experiments.limits import Limit
+from ...harness.tools.audit.experiments.limits import Limit, LimitResult
 from ...harness.tools.audit.experiments.table import Cell, Row
 from ...harness.tools.audit.model import Inputs, Patch, Setting
 from ...harness.tools.audit.request import PRODUCTS, find_product_of
 from ...harness.tools.audit.run import AuditResult
-from ..advice import replace_control_characters
+from ..account.faults import HEADINGS as STOPS
+from ..account.faults import format_stop
+from ..account.model import Table
+from ..advice import Line, list_lines, replace_control_characters
 from ..html import REPORT
 from ..impact import describe_time_scale
-from ..terminal import COLOURS, RESET
+from ..terminal import format_answer, format_lines, format_table, wrap
 from . import audit_flaws, audit_limits
 from .audit_advice import MAX_NAMED_TOPICS as MAX_NAMED_TOPICS
 from .audit_advice import RISK_STATES as RISK_STATES
@@ -35,53 +38,45 @@ from .audit_advice import (
     describe_impacts,
     describe_inline,
     list_loss_blocks,
-    name_fix,
+    name_scope,
     name_topics,
     read_risk_advice,
     read_side_effect_advice,
-    wrap_advice,
 )
 from .audit_advice import describe_fix as describe_fix
 from .audit_advice import describe_risk as describe_risk
 from .audit_goals import describe_goals
 from .audit_verdict import (
+    FOLLOW_STEPS,
     describe_side_effect,
+    find_cause_and_remedy,
     find_leading_limit,
     format_headline,
     list_conditions,
     list_limits,
     list_own_risks,
+    list_remarks,
 )
 from .audit_verdict import describe_unresolved as describe_unresolved
 
 HEADINGS = {
-    "lost": "acknowledged data lost",
+    "lost": "data lost",
     "resurrected": "deleted data back",
     "duplicated": "duplicated",
     "reordered": "reordered",
-    "unavailable": "writes unavailable",
+    "unavailable": STOPS["writes"],
 }
 STATUSES = {"tested": "tested", "not-modelled": "not modelled", "irrelevant": "irrelevant to safety"}
 SYSTEMS = {system: label for product in PRODUCTS for system, label in product.systems.items()}
-LEGEND = (
-    "Each table cell shows how many runs had the problem named in its column, out of the runs that tested "
-    "for that problem. Faults are timed for the worst moment, so these counts are not probabilities."
-)
+LEGEND = "Faults are timed for the worst moment, so the counts of runs are not probabilities."
 IN_THE_LOG = "Even without duplicates in the log, a consumer may process a record twice."
-GENERAL_CAVEATS = "General caveats and all scenarios are in the report, and in the output of --verbose."
-REST = "  The rest is in the report."
-STEPS_ELSEWHERE = "its steps are in the report, and in the output of --verbose."
-WIDTH = 110
-LIMITS_WIDTH = 120
+OPTIONAL = "* A loss in this scenario fails the audit only if you name it in --tolerate."
+REST = Line("more", "--verbose has the rest")
 MAX_LISTED_TOPICS = 50
 MAX_SUMMARY_LINES = 30
 
-
-class _Finding(NamedTuple):
-    """Lines of the summary that cannot be split, and those that replace them if there is no room."""
-
-    lines: list[str]
-    short: Sequence[str] = ()
+Part = list[Line | str]
+"""Lines that the summary shows together or not at all, such as a change and its warnings."""
 
 
 def format_audit_inputs(
@@ -106,9 +101,8 @@ def format_audit_inputs(
         )
         lines += _format_settings(configuration)
     if limits:
-        lines += ["", "Limits, not tested yet", *_format_limits(limits)]
-        lines += _wrap_text(audit_limits.describe_conditions(limits))
-    return _join_lines_for_terminal([*lines, *_format_section("Assumptions", assumptions)][1:])
+        lines += ["", "Limits, not tested yet", *format_table(_tabulate_limits(limits))]
+    return "\n".join([*lines, *_format_section("Assumptions", assumptions)][1:])
 
 
 def name_members(configuration: Inputs | None) -> str:
@@ -121,134 +115,192 @@ def _format_settings(configuration: Inputs) -> list[str]:
         (file.path, f"{file.format}: {', '.join(file.roles)}", f"({file.reason})")
         for file in configuration.files
     )
-    lines = ["", "Files", *_align_table_columns(files)]
+    lines = ["", "Files", *_align(list(files))]
     for status, settings in group_settings(configuration):
         lines += ["", f"Settings: {status}"]
         if status == STATUSES["irrelevant"]:
-            lines += _wrap_text(
-                ", ".join(dict.fromkeys(setting.spelling or setting.name for setting in settings))
-            )
+            lines += wrap("  ", ", ".join(dict.fromkeys(each.spelling or each.name for each in settings)))
         else:
-            lines += _align_table_columns(
-                (f"{s.name}={s.value}", s.role, f"{s.origin}{f'; {s.note}' if s.note else ''}")
-                for s in settings
-            )
+            rows = [
+                (f"{s.name}={s.value}", s.role, f"{s.origin}{f'; {s.note}' * bool(s.note)}") for s in settings
+            ]
+            lines += _align(rows)
     return lines
 
 
+def _align(rows: Sequence[tuple[str, str, str]]) -> list[str]:
+    """Return one line for each row, because people search these lines for a setting or a path."""
+    first, second = (max((len(row[n]) for row in rows if len(row[n]) < 56), default=0) for n in (0, 1))
+    return [replace_control_characters(f"  {a:<{first}}  {b:<{second}}  {c}") for a, b, c in rows]
+
+
 def _format_section(title: str, items: Iterable[str]) -> list[str]:
-    lines = [line for text in items for line in _wrap_text(text, "- ")]
+    lines = [line for text in items for line in wrap("  - ", text)]
     return ["", title, *lines] if lines else []
+
+
+def _tabulate_limits(limits: Sequence[Limit]) -> Table:
+    rows = list(dict.fromkeys(map(audit_limits.list_columns, limits)))
+    return Table((), rows, footnote=audit_limits.describe_conditions(limits))
 
 
 def format_audit_summary(
     result: AuditResult, page: Path, *, colour: bool = False, lines: int = MAX_SUMMARY_LINES
 ) -> str:
-    """Return at most `lines` lines about what is specific to the configuration: the verdict, as many of the
-    findings as fit, the limits, the conditions, the scenarios that decide against it, and the report's path.
+    """Return about `lines` lines on what is specific to the configuration: the verdict, the scenarios that
+    decide it, as many of the findings as fit, the limits, the conditions, and the next step.
     """
     deciding = audit_limits.select_for_summary(result.limits)
-    limits = ["", audit_limits.choose_heading(deciding), *_format_limits(deciding)] if deciding else []
-    conditions = _format_conditions(result, deciding)
+    limits, conditions = _list_limits(deciding), _list_conditions(result, deciding)
     # With unresolved settings, the table describes a guess.
-    table = [] if result.unresolved else [describe_runs(result), *_format_table(result, brief=True)]
-    closing = ["", *table, GENERAL_CAVEATS, f"report  {_shorten_path(page)}"]
-    lines -= len(_format_goals(result))
+    table = None if result.unresolved else _tabulate_scenarios(result, brief=True)
+
+    def render(parts: Iterable[Part]) -> str:
+        return _format_answer(result, page, table, [line for part in parts for line in part], colour)
+
+    def fits(*parts: Part) -> bool:
+        return render(parts).count("\n") < lines
+
     first, rest = _list_findings(result)
-    findings = [*first, *rest]
-    room = lines - 1 - sum(len(finding.lines) for finding in findings)
-    end = [*limits, *conditions, *closing]
+    findings, end = [*first, *rest], [limits, conditions]
+    if result.verdict is not Verdict.INVALID and table and not fits(*first, *end, [REST]):
+        # What was found matters more than the scenarios that lost nothing.
+        table = _tabulate_scenarios(result, brief=True, with_safe=False)
     # After a loss, its fix matters more than the conditions, and than limits that are long enough.
-    if len(end) > room and result.verdict is Verdict.INVALID:
-        end = [*limits, *closing]
-        if sum(len(each.lines) for each in first) + len(end) + 2 > lines and not find_leading_limit(result):
-            end = closing
-    shown: list[str] = []
-    for finding in findings:
-        # One line is for the verdict, and one says that something was left out.
-        left = lines - 2 - len(end) - len(shown)
-        if len(end) > room and len(finding.lines) > left:
-            shown += finding.short if 0 < len(finding.short) <= left + 1 else [REST]
-            break
-        shown += finding.lines
-    return _add_verdict(result, [*shown, *end], colour)
+    if result.verdict is Verdict.INVALID and not fits(*findings, *end):
+        end = [limits] if find_leading_limit(result) or fits(*first, limits, [REST]) else []
+    elif fits(*findings, *end):
+        return render([*findings, *end])
+
+    shown = len(findings)
+    while shown and not fits(*findings[:shown], *end, [REST]):
+        shown -= 1
+    costs: Part = [
+        Line("cost", cost)
+        for fix in result.fixes
+        if fix.required and _list_fix_steps(fix) not in findings[:shown] and (cost := describe_cost(fix))
+    ]
+    costs = costs[:1] if fits(*findings[:shown], costs[:1], *end, [REST]) else []
+    return render([*findings[:shown], costs, *end, [REST]])
 
 
-def _list_findings(result: AuditResult) -> tuple[list[_Finding], list[_Finding]]:
+def format_audit_result_for_terminal(
+    result: AuditResult, page: Path, *, colour: bool = False, show_settings: bool = False
+) -> str:
+    """Return all of an audit's result: the verdict, every scenario, what it requires, and the details."""
+    lines: Part = [
+        *list_remarks(result),
+        *(Line("unresolved", describe_unresolved(each)) for each in result.unresolved),
+    ]
+    lines += [line for fix in result.fixes if fix.required for line in _list_fix(fix, result)]
+    for label, blocks in (
+        ("advice", list_loss_blocks(result)),
+        ("risk", map(build_risk_block, result.risks)),
+        ("also found", list_side_effect_blocks(result)),
+    ):
+        lines += [line for block in blocks for line in _list_steps(label, block)]
+    lines += [
+        Line(name_members(result.inputs), describe_topics(each, MAX_LISTED_TOPICS)) for each in result.topics
+    ]
+    lines += _list_limits(result.limits, with_tests=True)
+    lines += [Line("assumed", audit_limits.describe_conditions(result.limits))]
+
+    lines += [Line("flaws", audit_flaws.choose_heading(first)) for first in result.flaws[:1]]
+    for flaw in result.flaws:
+        lines += _list_steps("flaw", Block(audit_flaws.describe_fully(flaw), audit_flaws.read_advice(flaw)))
+    lines += [line for fix in result.fixes if not fix.required for line in _list_fix(fix, result)]
+    lines += [Line("no fix", describe_unfixed(result))] if result.unfixed else []
+
+    lines += [line for row in result.rows for line in _describe_scenario(row, result)]
+    lines += [Line("timeouts", describe_time_scale(row.impact for row in result.rows[:1] if row.impact))]
+    lines += [*_format_settings(result.inputs), ""] if show_settings and result.inputs else []
+    lines += [*(Line("assumed", text) for text in result.assumptions), Line("runs", describe_runs(result))]
+    return _format_answer(result, page, _tabulate_scenarios(result), lines, colour)
+
+
+def _format_answer(result: AuditResult, page: Path, table: Table | None, lines: Part, colour: bool) -> str:
+    cause, remedy = find_cause_and_remedy(result)
+    lines = [
+        Line("goal", describe_goals(result, caution=False).rstrip(".")),
+        *lines,
+        Line("next", remedy),
+        Line("report", shorten_path(page), is_command=True),
+    ]
+    where = "simulated" if is_simulated(result.backend) else f"on {result.backend}"
+    return format_answer(
+        f"{result.verdict.value}: {cause}",
+        table,
+        [line for line in lines if isinstance(line, str) or line.text],
+        scope=f"{format_count(result.runs, 'run')} {where}",
+        colour=colour,
+    )
+
+
+def _list_findings(result: AuditResult) -> tuple[list[Part], list[Part]]:
     """Return the findings up to the steps of the fixes, and those that matter less than the limits."""
     risks = [risk for risk in list_own_risks(result) if risk.state not in ("accepted", "not-found")]
     groups = sorted(result.topics, key=lambda group: group.verdict is Verdict.VALID)
     required = [fix for fix in result.fixes if fix.required]
-    flaws = _format_flaws(result)
-    texts = [
-        *(f"{text[0].upper()}{text[1:]}." for text in list_limits(result, brief=True)),
+    flaws = _list_flaws(result)
+    remarks = [
+        *list_remarks(result, brief=True),
         *(
-            f"Unresolved: {describe_unresolved(item)}"
+            Line("unresolved", describe_unresolved(item))
             for item in result.unresolved[result.verdict is Verdict.UNKNOWN :]
         ),
         *(_summarize_risk(risk, format_headline(result)) for risk in risks),
     ]
     fixed = {name for fix in required for name in fix.change}
-    # The first line or a fix already has the advice of the other risks.
+    # The next step or a fix already has the advice of the other risks.
     unanswered = [
         risk
         for risk in risks
         if not (advice := read_risk_advice(risk)).steps or fixed.isdisjoint(advice.steps[-1].change)
         if not (describe_inline(advice) and describe_inline(advice) in format_headline(result))
     ]
-    first = [
-        *(_Finding(_wrap_text(text)) for text in texts),
-        # If nothing else is wrong, the flaws matter more than the list of safe topics.
-        *(flaws if result.verdict is Verdict.VALID else ()),
-        *(_Finding(_wrap_text(describe_topics(group, MAX_NAMED_TOPICS))) for group in groups),
-        *(_Finding(_format_block(build_fix_block(fix)), _summarize_fix(fix)) for fix in required),
-    ]
+    first: list[Part] = [[Line(label, text.removesuffix(f"; {FOLLOW_STEPS}"))] for label, text, _ in remarks]
+    # If nothing else is wrong, the flaws matter more than the list of safe topics.
+    first += flaws if result.verdict is Verdict.VALID else ()
+    first += [[Line(name_members(result.inputs), describe_topics(each, MAX_NAMED_TOPICS))] for each in groups]
+    first += [_list_fix_steps(fix) for fix in required]
     rest = [
-        *(_Finding(_format_patch(patch)) for fix in required for patch in fix.patches if patch.diff),
-        *(_Finding(_format_block(block)) for block in list_loss_blocks(result)),
-        *(_Finding(_format_block(build_risk_block(risk))) for risk in unanswered),
+        *(_list_diff(patch) for fix in required for patch in fix.patches if patch.diff),
+        *(_list_steps("advice", block) for block in list_loss_blocks(result)),
+        *(
+            _list_steps("advice", Block(f"for {risk.name}, unless you pass --accept {risk.name}", advice))
+            for risk in unanswered
+            if (advice := replace(read_risk_advice(risk), cause=""))  # The line `risk` has the cause.
+        ),
         *(() if result.verdict is Verdict.VALID else flaws),
     ]
     return first, rest
 
 
-def _summarize_fix(fix: Fix) -> list[str]:
-    cost = describe_cost(fix)
-    return _wrap_text(f"{name_fix(fix)}: {STEPS_ELSEWHERE}" + (cost and f" Cost: {cost}."))
-
-
-def _summarize_risk(risk: RiskResult, headline: str) -> str:
+def _summarize_risk(risk: RiskResult, headline: str) -> Line:
     problem = "" if risk.problem in headline else f": {risk.problem}"
-    return f"Risk {risk.name} ({RISK_STATES[risk.state]}): {risk.origin}{problem}"
+    return Line("risk", f"{risk.name} ({RISK_STATES[risk.state]}): {risk.origin}{problem}")
 
 
-def _format_goals(result: AuditResult) -> list[str]:
-    return _wrap_text(describe_goals(result), "Goal: ")
-
-
-def _format_flaws(result: AuditResult) -> list[_Finding]:
+def _list_flaws(result: AuditResult) -> list[Part]:
     """Return each known flaw that the summary names, with its advice."""
-    found: list[_Finding] = []
+    found: list[Part] = []
     for flaw in audit_flaws.select_for_summary(result.flaws):
         fix = next((fix for fix in result.fixes if flaw.name in fix.prevents), None)
         advice = (fix and fix.advice) or audit_flaws.read_advice(flaw)
-        heading = [] if found else _wrap_text(f"{audit_flaws.choose_heading(flaw)}:")
-        text = _wrap_text(audit_flaws.describe_briefly(flaw), "- ")
-        found.append(_Finding([*heading, *text, *wrap_advice(advice, WIDTH, "    ")]))
+        heading = [] if found else [Line("flaws", audit_flaws.choose_heading(flaw))]
+        found.append([*heading, *_list_steps("flaw", Block(audit_flaws.describe_briefly(flaw), advice))])
     return found
 
 
-def _format_block(block: Block) -> list[str]:
-    return ["", *_wrap_text(block.heading, indent=""), *wrap_advice(block.advice, WIDTH)]
+def _list_steps(label: str, block: Block) -> Part:
+    return [Line(label, block.heading), *format_lines(list_lines(block.advice), "    ")]
 
 
-def _format_blocks(title: str, blocks: Iterable[Block]) -> list[str]:
-    lines = [
-        line
-        for block in blocks
-        for line in (*_wrap_text(block.heading, "- "), *wrap_advice(block.advice, WIDTH, "    "))
-    ]
-    return ["", title, *lines] if lines else []
+def _list_fix_steps(fix: Fix) -> Part:
+    heading = (
+        f"{format_settings_change(fix.change)}, for {name_scope(fix)}{'' if fix.required else ' (optional)'}"
+    )
+    return _list_steps("fix", build_fix_block(fix)._replace(heading=heading))
 
 
 def list_side_effect_blocks(result: AuditResult) -> list[Block]:
@@ -262,56 +314,38 @@ def list_side_effect_blocks(result: AuditResult) -> list[Block]:
     ]
 
 
-def _format_conditions(result: AuditResult, limits: Iterable[Limit]) -> list[str]:
-    """Return a line for each specific condition of the verdict or a limit, with the means to check it."""
+def _list_conditions(result: AuditResult, limits: Iterable[Limit]) -> Part:
+    """Return each specific condition of the verdict or a limit, with the means to check it."""
     conditions = dict.fromkeys(
         [*list_conditions(result), *(each for limit in limits for each in limit.conditions)]
     )
-    rows = [(each.text, each.option) for each in conditions if each.text not in result.product.general]
-    return ["", "Conditions, and how to check them", *_align_table_columns(rows, WIDTH)] if rows else []
-
-
-def _format_limits(limits: Iterable[Limit]) -> list[str]:
-    """Return a table of limits, whose last column wraps."""
-    rows = list(dict.fromkeys(map(audit_limits.list_columns, limits)))
-    starts = _align_table_columns((*row[:-1], "|") for row in rows)
+    find_check = result.product.advice.find_check
     return [
-        line
-        for start, row in zip(starts, rows, strict=True)
-        for line in textwrap.wrap(
-            row[-1],
-            max(LIMITS_WIDTH, len(start) + WIDTH // 2),
-            initial_indent=start[:-1],
-            subsequent_indent=" " * (len(start) - 1),
-            break_on_hyphens=False,
+        Line(
+            "assumed", audit_limits.describe_condition(each), is_command=each.option == find_check(each.text)
         )
-        or [start[:-1].rstrip()]
+        for each in conditions
+        if each.text not in result.product.general
     ]
 
 
-def _describe_limits(result: AuditResult) -> list[str]:
-    if not result.limits:
-        return []
-    tests = (
-        f"{' '.join(filter(None, audit_limits.list_columns(limit)[:2]))}"
-        f"{f', {limit.setting} ({limit.origin})' * bool(limit.setting)}: {audit_limits.describe_test(limit)}"
-        + f" Unresolved: {limit.unresolved}."
-        * bool(limit.unresolved)
-        for limit in result.limits
-    )
-    return [
+def _list_limits(limits: Sequence[LimitResult], *, with_tests: bool = False) -> Part:
+    lines: Part = [Line("limits", audit_limits.choose_heading(limits))] if limits else []
+    for limit in limits:
+        name, value, setting, consequence = audit_limits.list_columns(limit)
+        line = Line("", f"{name} {value}{f' ({setting})' * bool(setting)}: {consequence}")
+        lines += [line, _describe_test(limit)] if with_tests else [line] * (line not in lines)
+    return lines
+
+
+def _describe_test(limit: LimitResult) -> Line:
+    origin = f" From {limit.origin}." * bool(limit.setting)
+    return Line(
         "",
-        audit_limits.choose_heading(result.limits),
-        *_format_limits(result.limits),
-        *_wrap_text(audit_limits.describe_conditions(result.limits)),
-        *(line for text in tests for line in _wrap_text(text, "- ")),
-    ]
-
-
-def _add_verdict(result: AuditResult, lines: Sequence[str], colour: bool) -> str:
-    verdict = result.verdict.value
-    label = f"{COLOURS[verdict]}{verdict}{RESET}" if colour else verdict
-    return f"{label}: {_join_lines_for_terminal([format_headline(result), *_format_goals(result), *lines])}"
+        audit_limits.describe_test(limit)
+        + origin
+        + f" Unresolved: {limit.unresolved}." * bool(limit.unresolved),
+    )
 
 
 def select_columns(result: AuditResult) -> list[str]:
@@ -320,94 +354,47 @@ def select_columns(result: AuditResult) -> list[str]:
     return [column for column in HEADINGS if deletes or column != "resurrected"]
 
 
-def _format_table(result: AuditResult, *, brief: bool = False) -> list[str]:
-    """Return the table of scenarios. With `brief`, it has only the required ones that may lose data."""
-    shown = [
-        row
-        for row in result.rows
-        if not brief or (row.failure in result.tolerated and not row.conclusively_shows_no_data_loss)
-    ]
-    if not shown:
-        return []
-    columns = [
-        column
-        for column in select_columns(result)
-        if not brief or any(row.get_cell(column).state != "not-tested" for row in shown)
-    ]
+def _tabulate_scenarios(result: AuditResult, *, brief: bool = False, with_safe: bool = True) -> Table:
+    """With `brief`, the table has only required scenarios, and only the doubtful ones if there are any."""
+    shown = [row for row in result.rows if not brief or (row.failure in result.tolerated and row.scenarios)]
+    columns = select_columns(result)
+    if brief:
+        required = (row for row in result.rows if row.failure in result.tolerated)
+        shown = [row for row in required if not row.conclusively_shows_no_data_loss] or shown * with_safe
+        columns = [each for each in columns if any(row.get_cell(each).state != "not-tested" for row in shown)]
     rows = [
         (
             f"{row.failure}{' *' * (row.failure not in result.tolerated)}",
-            *(format_cell(row.get_cell(column)) for column in columns),
+            *(format_entry(row, column, brief=brief) for column in columns),
         )
         for row in shown
     ]
-    has_optional = any(row.failure not in result.tolerated for row in shown)
-    heading = "scenario (* optional)" if has_optional else "scenario"
-    table = _align_table_columns([(heading, *map(HEADINGS.__getitem__, columns)), *rows])
+
     # A side effect that no run has shown may still be outside what the runs look at.
-    is_scoped = any(cell.scope for row in shown for cell in row.cells.values())
-    return table + (_wrap_text(IN_THE_LOG) if is_scoped and not (brief or result.side_effects) else [])
-
-
-def _format_patch(patch: Patch) -> list[str]:
-    return ["", *patch.diff.splitlines(), *_wrap_text(patch.note)]
-
-
-def _format_fix(fix: Fix, result: AuditResult) -> list[str]:
-    return [
-        *_format_block(build_fix_block(fix)),
-        *(line for text in list_fix_facts(fix, result) for line in _wrap_text(text, "- ")),
-        *(line for patch in fix.patches if patch.diff for line in _format_patch(patch)),
+    is_scoped = any(cell.scope for row in shown for cell in row.cells.values()) and not result.side_effects
+    notes = [
+        f"This is for {name_topics(result.topics[0].topics)}." if result.topics[1:] else "",
+        '"-" is 1 s or less.' * any("-" in row for row in rows),
+        *(() if brief else (LEGEND, IN_THE_LOG * is_scoped)),
+        OPTIONAL * any(row.failure not in result.tolerated for row in shown),
     ]
-
-
-def format_audit_result_for_terminal(
-    result: AuditResult, page: Path, *, colour: bool = False, show_settings: bool = False
-) -> str:
-    """Return the terminal text of an audit: the verdict and what it requires, followed by the details."""
-    lines = [line for text in list_limits(result) for line in _wrap_text(text)]
-    lines += _format_section("Unresolved", map(describe_unresolved, result.unresolved))
-    lines += [line for fix in result.fixes if fix.required for line in _format_fix(fix, result)]
-    lines += [line for block in list_loss_blocks(result) for line in _format_block(block)]
-    lines += _format_blocks("Risks", map(build_risk_block, result.risks))
-    lines += _format_section(
-        name_members(result.inputs).title(),
-        (describe_topics(group, MAX_LISTED_TOPICS) for group in result.topics),
+    return Table(
+        ("scenario", *map(HEADINGS.__getitem__, columns)), rows, footnote=" ".join(filter(None, notes))
     )
-    lines += _describe_limits(result)
-    lines += ["", describe_runs(result), *_format_table(result), *_wrap_text(LEGEND)]
-    lines += _wrap_text(describe_time_scale(row.impact for row in result.rows[:1] if row.impact))
-    if any(row.failure not in result.tolerated for row in result.rows):
-        lines += _wrap_text(
-            "A loss in this scenario does not fail the audit unless you name it in --tolerate.", "* "
-        )
-    doubts = (
-        cell.detail
-        for row in result.rows
-        for column, cell in row.cells.items()
-        if cell is not row.loss and cell.state == "inconclusive"
-    )
-    lines += [line for doubt in dict.fromkeys(doubts) for line in _wrap_text(f"Inconclusive: {doubt}.")]
-    lines += _format_blocks("Side effects", list_side_effect_blocks(result))
-    for first in result.flaws[:1]:
-        lines += _format_blocks(
-            audit_flaws.choose_heading(first),
-            (Block(audit_flaws.describe_fully(flaw), audit_flaws.read_advice(flaw)) for flaw in result.flaws),
-        )
-    lines += [line for fix in result.fixes if not fix.required for line in _format_fix(fix, result)]
-    if result.unfixed:
-        lines += ["", *_wrap_text(describe_unfixed(result), indent="")]
-    for row in result.rows:
-        if details := list(_describe_scenario(row, result)):
-            lines += ["", f"{row.failure}: {row.title}", *details]
-    if show_settings and result.inputs:
-        lines += _format_settings(result.inputs)
-    lines += [*_format_section("Assumptions", result.assumptions), "", f"report  {_shorten_path(page)}"]
-    return _add_verdict(result, lines, colour)
 
 
-def _shorten_path(path: Path) -> str:
-    return os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)
+def _list_diff(patch: Patch) -> Part:
+    """Tabs are kept, and nothing is indented, so that the diff still applies."""
+    lines = ("\t".join(map(replace_control_characters, line.split("\t"))) for line in patch.diff.splitlines())
+    return ["", *lines, "", Line("note", patch.note)]
+
+
+def _list_fix(fix: Fix, result: AuditResult) -> Part:
+    return [
+        *_list_fix_steps(fix),
+        *format_lines((Line("measured", text) for text in list_fix_facts(fix, result)), "    "),
+        *(line for patch in fix.patches if patch.diff for line in _list_diff(patch)),
+    ]
 
 
 def group_settings(configuration: Inputs) -> list[tuple[str, list[Setting]]]:
@@ -418,17 +405,24 @@ def group_settings(configuration: Inputs) -> list[tuple[str, list[Setting]]]:
     return [(title, settings) for title, settings in groups if settings]
 
 
+def format_entry(row: Row, column: str, *, brief: bool = False) -> str:
+    """Return an entry of the table. A stop of the writes has the words and the figure of a single run."""
+    cell = row.get_cell(column)
+    if column == "unavailable" and cell.state in ("found", "not-found"):
+        is_lasting = cell.state == "found"
+        if row.impact and (writes := row.impact.writes):
+            return str(format_stop(writes.bounds, until_healed=is_lasting or writes.until_healed))
+        return "until healed" if is_lasting else "not measured"
+    if brief and cell.state == "not-found":
+        return f"not {cell.scope}" if cell.scope else "no"
+    return format_cell(cell)
+
+
 def format_cell(cell: Cell) -> str:
-    """Format one cell of the audit's result table: whether the harm occurred, and in how many of the runs,
-    as in `YES 2/4` or `no 0/4`.
-    """
-    counts = f"{cell.found}/{cell.runs}"
-    return {
-        "found": f"YES {counts}",
-        "not-found": f"no  {counts} {cell.scope}".rstrip(),
-        "inconclusive": "inconclusive",
-        "not-tested": "not tested",
-    }[cell.state]
+    """Return in how many runs a harm occurred, as in `in 2 of 4 runs`."""
+    if cell.state in ("inconclusive", "not-tested"):
+        return cell.state.replace("-", " ")
+    return f"in {cell.found} of {format_count(cell.runs, 'run')} {cell.scope * (not cell.found)}".rstrip()
 
 
 def describe_runs(result: AuditResult) -> str:
@@ -516,46 +510,20 @@ def use_topic_name(text: str, result: AuditResult) -> str:
     return result.product.rename(result.inputs, text) if result.inputs else text
 
 
-def _describe_scenario(row: Row, result: AuditResult) -> Iterator[str]:
-    lost = row.loss
-    found = "Data is lost" if row.shows("lost") else "Deleted data comes back"
+def _describe_scenario(row: Row, result: AuditResult) -> Iterator[Line]:
+    lost, lines = row.loss, []
+    found = "data is lost" if row.shows("lost") else "deleted data comes back"
     if lost.state in ("found", "inconclusive"):
-        yield from _wrap_text(
-            f"{found if row.loses_data else 'Inconclusive'} when {lost.scenario}: "
-            f"{use_topic_name(lost.detail, result)}",
-            "- ",
+        detail = use_topic_name(lost.detail, result)
+        lines.append(
+            Line("", f"{found if row.loses_data else 'inconclusive'} when {lost.scenario}: {detail}")
         )
-        if lost.run:
-            yield f"    {_shorten_path(Path(lost.run) / REPORT)}"
-    for note in row.notes:
-        yield from _wrap_text(note, "- ")
+        lines += [Line("", shorten_path(Path(lost.run) / REPORT), is_command=True)] if lost.run else []
+    doubts = (cell.detail for cell in row.cells.values() if cell is not lost and cell.state == "inconclusive")
+    lines += [Line("", f"inconclusive: {doubt}") for doubt in dict.fromkeys(doubts)]
+    lines += [Line("", note) for note in row.notes]
+    yield from [Line("scenario", f"{row.failure}: {row.title}"), *lines] if lines else ()
 
 
 def _join_failure_scenario_names(rows: Iterable[Row]) -> str:
     return ", ".join(row.failure for row in rows)
-
-
-def _align_table_columns(rows: Iterable[Sequence[str]], widest: int = WIDTH // 2) -> list[str]:
-    table = list(rows)
-    widths = [min(widest, max(map(len, column))) for column in zip(*table, strict=True)]
-    return [
-        "  " + "  ".join(text.ljust(width) for text, width in zip(row, widths, strict=True)).rstrip()
-        for row in table
-    ]
-
-
-def _wrap_text(text: str, bullet: str = "", indent: str = "  ") -> list[str]:
-    hanging = indent + " " * len(bullet)
-    return textwrap.wrap(
-        text,
-        WIDTH,
-        initial_indent=indent + bullet,
-        subsequent_indent=hanging,
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
-
-
-def _join_lines_for_terminal(lines: Iterable[str]) -> str:
-    """Join lines that can contain the user's text. Tabs are kept, so that a diff still applies."""
-    return "\n".join("\t".join(map(replace_control_characters, line.split("\t"))) for line in lines)

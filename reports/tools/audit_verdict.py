@@ -17,6 +17,7 @@ from ...harness.tools.audit.experiments.side_effects import SideEffect
 from ...harness.tools.audit.model import Need, Unresolved
 from ...harness.tools.audit.quantities import format_duration
 from ...harness.tools.audit.run import AuditResult
+from ..advice import Line
 from . import audit_flaws
 from .audit_advice import (
     build_fix_block,
@@ -29,6 +30,13 @@ from .audit_advice import (
 from .audit_limits import describe_condition, describe_shortfall
 
 FOLLOW_STEPS = "follow the steps in the report"
+_CLAUSES = {
+    "risk": "risk {}",
+    "assumed": "provided that {}",
+    "accepted": "accepted risks: {}",
+    "not run": "not run: {}",
+    "not tested": "not tested: {}",
+}
 EFFECTS = {"resurrected": "deleted data comes back", "duplicated": "duplicated", "reordered": "reordered"}
 
 
@@ -238,7 +246,13 @@ def _describe_risks(result: AuditResult, risks: Sequence[RiskResult]) -> Headlin
 
 
 def list_limits(result: AuditResult, *, brief: bool = False) -> Iterator[str]:
-    """Yield clauses that name the lesser findings, and say what the verdict assumes and leaves out.
+    """Yield the remarks as clauses, for a format without labels."""
+    for label, text, _ in list_remarks(result, brief=brief):
+        yield _CLAUSES.get(label, "{}").format(text)
+
+
+def list_remarks(result: AuditResult, *, brief: bool = False) -> Iterator[Line]:
+    """Yield lines that name the lesser findings, and say what the verdict assumes and leaves out.
 
     With `brief`, leave out the conditions, and whatever the product says of almost every configuration.
     """
@@ -250,35 +264,39 @@ def list_limits(result: AuditResult, *, brief: bool = False) -> Iterator[str]:
         is_hidden = limit.state == "not-tested" and (limit.name, "unmet") in first
         if limit.outcome in ("unmet", "unknown") and not is_hidden:
             first.setdefault((limit.name, limit.outcome), limit)
-    yield from (describe_shortfall(limit) for limit in first.values() if limit is not leading)
+    yield from (
+        Line("too short", describe_shortfall(limit)) for limit in first.values() if limit is not leading
+    )
     for effect in result.side_effects:
         if effect.cause not in general:
             # Its remedy must not pass for the fix of the loss.
             is_aside = result.verdict is Verdict.INVALID and "resurrected" not in effect.harms
-            yield "apart from the loss, " * is_aside + describe_side_effect(effect)
+            yield Line("also found", "apart from the loss, " * is_aside + describe_side_effect(effect))
     advisory = {risk.name: risk for risk in result.risks if risk.advisory and risk.state != "accepted"}
     for name, risk in advisory.items():
         if not (brief and get_risk_kind(result, risk).is_general):
-            yield f"risk {name}: {risk.problem}"
-    yield from result.notes
+            yield Line("risk", f"{name}: {risk.problem}")
+    yield from (Line("note", note) for note in result.notes)
     if not brief and (conditions := list_conditions(result)):
-        yield f"provided that {'; '.join(map(describe_condition, conditions))}"
+        yield Line("assumed", "; ".join(map(describe_condition, conditions)))
     if result.interrupted and result.verdict is Verdict.INVALID:
-        yield "the audit was interrupted"
+        yield Line("note", "the audit was interrupted")
     if accepted := [risk.name for risk in result.risks if risk.state == "accepted"]:
-        yield f"accepted risks: {', '.join(accepted)}"
+        yield Line("accepted", ", ".join(accepted))
     others = [row.failure for row in result.rows if row.loses_data and row.failure not in result.tolerated]
     others = [name for name in others if all(flaw.name != name for flaw in result.flaws)]
     # A user who has selected a scenario wants to know its result.
     others = [name for name in others if result.omitted or (name not in advisory and name not in general)]
     if others and not result.unresolved:
-        yield f"data is lost under these optional scenarios: {', '.join(others)} (see --tolerate)"
+        yield Line(
+            "also found", f"data is lost under these optional scenarios: {', '.join(others)} (see --tolerate)"
+        )
     if result.omitted:
-        yield f"not run: {', '.join(result.omitted)}"
+        yield Line("not run", ", ".join(result.omitted))
     if result.verdict is Verdict.VALID and (
         untested := [each for each in result.untested if each not in general]
     ):
-        yield f"not tested: {', '.join(untested)}"
+        yield Line("not tested", ", ".join(untested))
 
 
 def list_conditions(result: AuditResult) -> list[Condition]:

@@ -73,11 +73,11 @@ def test_the_terminal_shows_cells_diff_cost_and_what_was_left_out() -> None:
     text = format_audit_result_for_terminal(RESULT, Path("/audit/audit.html"))
     assert "\x1b" not in text
     for expected in (
-        "YES 2/4",
+        "in 2 of 4 runs",
         "inconclusive",
         "\n-\tacks=1\n+\tacks=all\n",
         "writes now stop during disk",
-        "not run: power",
+        "not run    power",
     ):
         assert expected in text
 
@@ -96,7 +96,7 @@ def test_a_cost_is_stated_only_for_the_failures_that_were_measured() -> None:
 def test_the_goal_follows_the_verdict_even_without_room_for_the_steps() -> None:
     page = Path("/audit/audit.html")
     short, full = format_audit_summary(RESULT, page, lines=11), format_audit_result_for_terminal(RESULT, page)
-    assert short.splitlines()[1] == full.splitlines()[1] == "  Goal: set acks=all."
+    assert all(text.split("\n\n")[2].startswith("  goal       set acks=all\n") for text in (short, full))
     assert len(short.splitlines()) <= 11
-    assert full.index("Fix for crash") < full.index("YES 2/4")
+    assert "fix        acks=all, for crash" in full and "  fix " not in short
     assert "Goal:</strong> set acks=all." in render_audit_html_page(RESULT)

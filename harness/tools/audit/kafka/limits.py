@@ -203,6 +203,10 @@ def _list_offset_limits(expiry: Expiry) -> Iterator[LimitTest]:
         "none": ("stopped", "the consumers stop with an error until you reset their offsets"),
     }
     harm, consequence = effects[reset]
+    if not expiry.shows_consumer:
+        consequence = (
+            f"the group skips unread records, or with {OFFSET_RESET}=earliest processes {repeated} again"
+        )
     limit = _describe(
         expiry,
         None,

@@ -62,7 +62,7 @@ def test_the_defaults_of_an_image_get_their_goal_before_any_other_change():
     result = audit(DEFAULTS, "all")
     for render in (format_audit_summary, format_audit_result_for_terminal):
         text = render(result, Path("audit.html"))
-        assert "3 replicas, and then set min.insync.replicas=2" in text.splitlines()[1]
+        assert "3 replicas, and then set min.insync.replicas=2" in text.split("\n\n")[2].splitlines()[0]
         assert "committed offsets have one replica" in " ".join(text.split())
     seen = {effect.advice.name for effect in result.side_effects}
     assert [flaw.state for flaw in result.flaws if flaw.name in seen] == ["found"]
@@ -80,7 +80,7 @@ def test_writes_that_stop_get_their_setting_and_a_verified_remedy():
     assert (result.verdict, outage.failures, outage.verified) == ("valid", ("broker-crash",), True)
     assert outage.advice.goal == "set min.insync.replicas=2"
     summary = " ".join(format_audit_summary(result, Path("audit.html")).split())
-    assert re.search("Writes stop .* min.insync.replicas=3 .* min.insync.replicas=2", summary)
+    assert re.search("writes stop .* min.insync.replicas=3 .* min.insync.replicas=2", summary)
 
 
 @pytest.mark.campaign
@@ -139,7 +139,9 @@ def test_a_quorum_of_two_replicas_shows_its_outage_and_gets_a_third_instead():
     fix = result.fixes[0]
     before, after = fix.cost.impacts["node-crash"]
     assert (before.writes.longest_s, after.writes.longest_s) == (0, pytest.approx(5, abs=1))
-    assert "write outage 0.0 s → 5." in " ".join(format_audit_summary(result, Path("audit.html")).split())
+    assert "writes stopped 1 s or less -> 5." in " ".join(
+        format_audit_summary(result, Path("audit.html")).split()
+    )
     assert fix.alternative.change["replication_factor"] == "3"
     followed = audit(files, "node-crash", overrides=fix.alternative.change)
     assert (followed.verdict.value, followed.rows[0].pause_ms) == ("valid", 0)

@@ -1,5 +1,6 @@
 """The configurations of real incidents, in `incidents/`, get the right answer."""
 
+import re
 import tomllib
 from pathlib import Path
 
@@ -48,7 +49,8 @@ def test_answer(name, tmp_path):
     summary = format_audit_summary(result, Path("audit.html"))
     text = " ".join(summary.split())
     assert result.verdict.value == case["verdict"]
-    assert [part for part in (case.get("limit", ""), *case.get("says", ())) if part not in text] == []
+    assert case.get("limit", "") in re.sub(r"\(([^()]+)\): then", r"\1 then", text)
+    assert [part for part in case.get("says", ()) if part not in text] == []
     details = " ".join(format_audit_result_for_terminal(result, Path("audit.html")).split())
     assert [part for part in case.get("details", ()) if part not in details or part in text] == []
     assert {limit.state for limit in result.limits if limit.decides} == {"confirmed"}

@@ -133,7 +133,7 @@ def test_printed_fix_names_what_the_next_audit_needs(audit):
         (None, "pass --kafka-version"),
     ):
         text = format_audit_result_for_terminal(audit(files, kafka_version=version), Path("audit.html"))
-        assert option in " ".join(text.partition("\nFix for ")[2].partition("\n\n")[0].split())
+        assert option in " ".join(text.partition("\n  fix ")[2].partition("\n\n")[0].split())
 
 
 def test_fix_for_the_transaction_log_also_raises_its_minimum(audit):
@@ -148,9 +148,10 @@ def test_fix_for_the_transaction_log_also_raises_its_minimum(audit):
 
 def test_valid_verdict_names_its_conditions(audit):
     text = format_audit_result_for_terminal(audit({"s": SAFE}, kafka_version="4.1"), Path("audit.html"))
-    first, second = text.splitlines()[:2]
-    assert first == "valid: no acknowledged data was lost in the selected scenarios that must be tolerated"
-    assert "provided that the producers use acks=all (grep" in second
+    assert text.startswith(
+        "valid: no acknowledged data was lost in the selected scenarios that must be tolerated ("
+    )
+    assert text.split("\n\n")[2].startswith("  assumed    the producers use acks=all (grep")
 
 
 def test_summary_has_the_conditions_with_their_checks_and_no_general_caveat(audit):
@@ -158,9 +159,9 @@ def test_summary_has_the_conditions_with_their_checks_and_no_general_caveat(audi
     lines = summarize(replace(result, untested=(*result.untested, "the connector")))
     for condition in result.configuration.conditions:
         (line,) = (line for line in lines if condition in line)
-        assert line.strip().removeprefix(condition), f"no command checks that {condition}"
+        assert line.partition(condition)[2], f"no command checks that {condition}"
     text = " ".join(" ".join(lines).split())
-    assert "the connector" in text and "deleting topics" not in text and "General caveats" in text
+    assert "the connector" in text and "deleting topics" not in text
     assert "deleting topics" in format_audit_result_for_terminal(result, Path("audit.html")).replace(
         "\n ", ""
     )
@@ -274,8 +275,9 @@ def summarize(result):
         ({"s": SAFE + "log.dirs=/tmp/k"}, {}, ("unknown: ", "--accept temporary-log-directory"), "best"),
     ],
 )
-def test_first_line_names_cause_and_remedy(audit, files, options, said, not_said):
-    first = summarize(audit(files, **{"kafka_version": "4.1", **options}))[0]
+def test_first_line_names_the_cause_and_next_the_remedy(audit, files, options, said, not_said):
+    lines = summarize(audit(files, **{"kafka_version": "4.1", **options}))
+    first = f"{lines[0].rpartition(' (')[0]}; {lines[-2].removeprefix('  next').strip()}"
     assert all(text in first for text in said) and not_said not in first, first
 
 
@@ -283,11 +285,7 @@ def test_summary_is_short_and_details_use_the_topic_name(audit):
     topics = [(f"t{n}-{least}", (1, 2, 3)[:n], str(least)) for n in (1, 2, 3) for least in range(1, n + 1)]
     result = audit({"producer.properties": "acks=1"}, snapshot=make_snapshot(topics), only="all")
     lines = summarize(result)
-    assert (
-        len(lines) <= 30
-        and "steps are in the report" in " ".join(map(str.strip, lines))
-        and "audit.html" in lines[-1]
-    )
+    assert len(lines) <= 30 and "steps in the report" in lines[-2] and "audit.html" in lines[-1]
     assert "min.insync.replicas=2" not in "".join(line for line in lines if not line.startswith("  "))
     details = format_audit_result_for_terminal(result, Path("audit.html"))
     assert "a record of t1-1/0" in " ".join(details.split()) and "record of orders/0" not in details

@@ -175,7 +175,7 @@ def test_one_fix_covers_the_limit_and_the_scenarios(audit):
 def test_need_beyond_every_value_of_the_setting_has_no_fix(audit):
     result = audit(Store(DAY_MS, fields={"maximum_ms": 2 * DAY_MS}), "away=3d")
     assert (result.verdict.value, result.fixes) == ("invalid", ())
-    assert "no setting allows more than 2 days" in summarize(result).splitlines()[0]
+    assert "next       no setting allows more than 2 days" in summarize(result)
 
 
 def test_first_line_names_the_topics_of_each_fix(audit):
@@ -184,13 +184,13 @@ def test_first_line_names_the_topics_of_each_fix(audit):
         replace(result.fixes[0], topics=(name,), parts={"away": {"keep": keep}})
         for name, keep in ("a4", "b9")
     ]
-    assert "; set keep=4 for a, and keep=9 for b, or " in summarize(replace(result, fixes=fixes))
+    assert "next       set keep=4 for a, and keep=9 for b, or " in summarize(replace(result, fixes=fixes))
 
 
 def test_fix_that_runs_do_not_confirm_is_not_offered(audit):
     result = audit(Store(DAY_MS, error=0.5), "away=3d")
     assert (result.verdict.value, result.fixes) == ("invalid", ())
-    assert "; no fix was verified" in summarize(result)
+    assert "next       no fix was verified" in summarize(result)
 
 
 @pytest.mark.parametrize(
@@ -211,15 +211,16 @@ def test_bad_need_is_rejected(audit, word, said):
 
 def test_duplicates_get_a_cause_and_a_verified_remedy(audit):
     result = audit(Store(DAY_MS, crash="duplicated"))
-    first, second = summarize(result).splitlines()[:2]
+    first, _, second = summarize(result).split("\n\n")
     assert first.startswith("valid") and "because it retries; set safe=1 (verified in simulation)" in second
-    assert "Not tested: moving data" in summarize(result)
+    assert "not tested moving data" in summarize(result)
     assert "(verified" not in summarize(audit(Store(DAY_MS, crash="duplicated"), fixes=False))
 
 
 def test_data_that_comes_back_is_a_loss(audit):
     result = audit(Store(DAY_MS, crash="resurrected"))
-    assert summarize(result).startswith("invalid: deleted data comes back under crash; set safe=1")
+    assert summarize(result).startswith("invalid: deleted data comes back under crash (")
+    assert "next       set safe=1" in summarize(result)
     assert "deleted data back" in format_audit_result_for_terminal(result, Path("audit.html"))
 
 
@@ -227,14 +228,14 @@ def test_result_of_an_earlier_release_still_opens():
     stored = Path(__file__).parents[4] / "released/0.3/data/audit/audit.json"
     result = msgspec.json.decode(stored.read_bytes(), type=run.AuditResult)
     assert result.limits == () and summarize(result).startswith("invalid: ")
-    assert "YES" in render_audit_html_page(result)
+    assert 'class="found lost"' in render_audit_html_page(result)
 
 
 def test_fix_of_a_limit_is_not_credited_with_a_loss_that_remains(audit, monkeypatch):
     monkeypatch.setattr(Store, "list_edits", lambda self: {"useless": "1"})
     result = audit(Store(DAY_MS, crash="lost"), "away=3d")
     assert [fix.prevents for fix in result.fixes] == [("away",)]
-    assert "try useless=1 (not verified)" in summarize(result).splitlines()[0]
+    assert "next       try useless=1 (not verified)" in summarize(result)
 
 
 def test_change_that_the_product_rejects_is_no_fix(audit, monkeypatch):
