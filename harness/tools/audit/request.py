@@ -11,7 +11,10 @@ from msgspec.structs import replace
 from ...api.errors import UserError, make_unknown_name_error
 from ...files.atomic_write import write_atomically
 from .cassandra.product import CASSANDRA
+from .experiments.deployment import Deployment, digest
+from .experiments.needs import split_needs
 from .experiments.subject import Subject
+from .files.places import read_place
 from .kafka.product import KAFKA
 from .model import Inputs, Origin, ReadOptions
 from .product import Product, Target
@@ -87,6 +90,28 @@ def write_snapshot(snapshot: msgspec.Struct, path: Path) -> None:
         write_atomically(path, msgspec.json.format(msgspec.json.encode(snapshot), indent=1) + b"\n")
     except OSError as error:
         raise UserError(f"cannot write the snapshot to {path}: {error.strerror}") from None
+
+
+def split_accepted(request: AuditRequest) -> tuple[AuditRequest, frozenset[str]]:
+    """Return the request with only the accepted risks, and the accepted changes, such as `acks=1`."""
+    changes = frozenset(each for each in request.files.accepted if "=" in each)
+    risks = tuple(each for each in request.files.accepted if each not in changes)
+    return replace(request, files=replace(request.files, accepted=risks)), changes
+
+
+def read_deployment(request: AuditRequest) -> Deployment:
+    """Read the files of a request, for simulated runs. Raises `UserError` for bad input."""
+    product = find_product(choose_system(request)[0])
+    system = None if request.system in product.real_systems else request.system
+    files = replace(split_accepted(request)[0].files, needs=split_needs(request.tolerate)[1])
+    if (deployment := load_subject(replace(request, system=system, files=files), "sim").describe()) is None:
+        raise UserError(
+            f"{product.label} has no files: compare its settings with `chaos study --vary KEY=A,B`"
+        )
+
+    understood = {each.path for each in deployment.configuration.files}
+    origins = (item.origin for item in deployment.configuration.unresolved)
+    return deployment._replace(places={origin: digest(read_place(origin, understood)) for origin in origins})
 
 
 def load_subject(request: AuditRequest, backend: str) -> Subject:

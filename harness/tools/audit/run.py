@@ -42,7 +42,7 @@ from .experiments.table import Row, run_scenarios
 from .kafka.config import Configuration
 from .model import Inputs, Unresolved
 from .product import Product
-from .request import AuditRequest, choose_system, find_product, load_subject, write_snapshot
+from .request import AuditRequest, choose_system, find_product, load_subject, split_accepted, write_snapshot
 
 DEFAULT_ROOT = Path("chaos-audits")
 RESULT = "audit.json"
@@ -120,7 +120,8 @@ class Audit:
     """
 
     def __init__(self, request: AuditRequest) -> None:
-        self._request = request
+        # An accepted change stays in chaos.toml after its merge, and means nothing without `--against`.
+        self._request = request = split_accepted(request)[0]
         self.system = choose_system(request)[0]
         self._product = find_product(self.system)
         self.backend = request.backend or ("local" if self.system in self._product.real_systems else "sim")

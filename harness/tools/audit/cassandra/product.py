@@ -12,6 +12,8 @@ from ..model import Origin, ReadOptions
 from ..product import Product, Target
 from . import config
 from .advice import ADVICE
+from .config.files import find_setting_name
+from .config.rules import RULES
 from .risks import GENERAL_CONDITIONS, RISKS
 from .scenarios import CONDITIONAL
 from .subject import UNTESTED_OPERATIONS, CassandraSubject
@@ -38,6 +40,7 @@ CASSANDRA = Product(
     systems={"cassandra": "the model of Cassandra", "scylla": "the model of Cassandra with ScyllaDB's files"},
     load=_load,
     options=config.OPTIONS,
+    has_setting=lambda name: find_setting_name(name) in RULES,
     detect=config.detect_product,
     take_snapshot=lambda bootstrap, login, files: config.take_snapshot(bootstrap, login),
     detect_snapshot=_detect_snapshot,

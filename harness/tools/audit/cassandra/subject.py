@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ....api.advice import Advice
 from ....api.errors import UserError, make_unknown_name_error
 from ....api.text.quantities import DAY_MS, HOUR_MS, RATE_FORM, parse_rate
+from ..experiments.deployment import Deployment, Topic
 from ..experiments.failures import SPARING_REPLICAS, Harm, ScenarioGroup
 from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest
@@ -40,6 +41,7 @@ from .config.rules import (
     WRITE_RATE,
     WRITES,
 )
+from .deployment import describe_tables, list_lines
 from .flaws import Group, list_flaws
 from .limits import GRACE, ROW_AGE, list_limits, list_row_limits, list_size_limits
 from .risks import (
@@ -100,8 +102,15 @@ class CassandraSubject(Subject):
             # A file has one level for reads and writes, so a fix must be verified with both changed.
             self.companions = {READS: WRITES, WRITES: READS}
 
-    def list_other_groups(self) -> Sequence[Subject]:
+    def list_other_groups(self) -> Sequence[CassandraSubject]:
         return [CassandraSubject(self._files, group[0]) for group in self.configuration.topic_groups[1:]]
+
+    def describe(self) -> Deployment:
+        tables: dict[str, Topic] = {}
+        for each in (self, *self.list_other_groups()):
+            limits = [test.limit for test in each.list_limits({})]
+            tables |= describe_tables(self._files, each.configuration, each._cluster, each.topics, limits)
+        return Deployment(self.configuration, tables, list_lines(self._files), self.configuration.assumptions)
 
     def list_group_settings(self) -> dict[str, str]:
         return self._get_values((REPLICATION, name_grace_setting(self.configuration)))

@@ -8,6 +8,7 @@ from typing import Protocol
 
 from ....api.advice import Advice, Step
 from ..model import Change, Inputs, Patch, RiskName
+from .deployment import Deployment
 from .failures import Harm, ScenarioGroup
 from .flaws import FlawTest
 from .limits import LimitTest
@@ -94,6 +95,10 @@ class Subject(Protocol):
     def list_other_groups(self) -> Sequence[Subject]:
         """Return a subject for each other group of topics or tables with equal safety settings."""
         return ()
+
+    def describe(self) -> Deployment | None:
+        """Return what the files configure for all topics or tables, or None if the audit has no files."""
+        return None
 
     def list_group_settings(self) -> dict[str, str]:
         """Return the settings that the report shows beside `topics`."""

@@ -15,6 +15,7 @@ from ..product import Product, Target
 from .cluster import APACHE, BUNDLED, SAFE_REPLICAS
 from .config import Configuration, live_cluster
 from .config.advice import ADVICE
+from .config.defaults import ELR, find_any_definition
 from .config.formats.log_blocks import MARKER
 from .config.snapshot import Snapshot, SnapshotSource
 from .explanations import UNTESTED_OPERATIONS
@@ -66,6 +67,7 @@ KAFKA = Product(
     systems={BUNDLED: "the bundled Kafka-compatible broker", APACHE: "Apache Kafka"},
     load=_load,
     real_systems=(APACHE,),
+    has_setting=lambda name: name in (KAFKA_VERSION, ELR) or find_any_definition(name),
     is_log=MARKER.search,
     take_snapshot=lambda bootstrap, login, files: live_cluster.take_snapshot(bootstrap, login, files.topic),
     detect_snapshot=lambda snapshot: (BUNDLED, None) if isinstance(snapshot, Snapshot) else None,

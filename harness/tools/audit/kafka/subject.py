@@ -13,6 +13,7 @@ from ....api.advice import Advice
 from ....api.errors import UserError
 from ....api.fault_kind import get_fault_kind
 from ....api.spec import Spec
+from ..experiments.deployment import Deployment, Topic
 from ..experiments.failures import MAX_REPLICAS, SPARING_REPLICAS, Harm, Scenario, ScenarioGroup
 from ..experiments.flaws import FlawTest
 from ..experiments.limits import LimitTest
@@ -55,6 +56,7 @@ from .config.reading import build_configuration
 from .config.releases import RELEASES
 from .config.stand_ins import CLIENT, EXTENDED_CLIENT, PLAIN_CLIENT
 from .config.steps import describe_goal, list_steps
+from .deployment import describe_topics, list_lines
 from .explanations import UNTESTED_OPERATIONS, describe_purposes, explain_harm
 from .flaws import list_flaw_tests
 from .limit_scenarios import use_settings
@@ -133,6 +135,17 @@ class KafkaSubject(Subject):
             subjects[-1].topics = topics
             subjects[-1]._expiry = self._expiry
         return subjects
+
+    def describe(self) -> Deployment:
+        topics: dict[str, Topic] = {}
+        for each in (self, *self.list_other_groups()):
+            limits = [test.limit for test in each.list_limits({})]
+            topics |= describe_topics(
+                each._files, each.configuration, each._expiry, each._racks, each.topics, limits
+            )
+        return Deployment(
+            self.configuration, topics, list_lines(self._files, topics), self.configuration.assumptions
+        )
 
     def without_risks(self, *, keep_fixable: bool = False) -> KafkaSubject:
         """Return a copy that tests no named risk, or only those that a change of settings removes."""

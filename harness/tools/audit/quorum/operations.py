@@ -134,15 +134,20 @@ def raise_replication(before: int, after: int, *, lagging: bool = False, **more:
     return msgspec.structs.replace(scenario, rate=100)
 
 
-def build_rack_loss(cluster: Cluster, racks: Sequence[int], *, uses_racks: bool) -> ScenarioGroup:
-    """Erase the largest local rack. `racks` holds the number of nodes in each."""
-    local = cluster.keep_local()
-    copies = local.replicas[0]
+def reduce_racks(racks: Sequence[int], copies: int) -> list[int]:
+    """Return the sizes of the racks in a run, the largest first."""
     # The other racks keep only the nodes that placement needs, so that many keys have the worst placement.
     largest, *others = sorted(racks, reverse=True)[: max(2, copies)]
     kept = [min(largest, copies)]
     for place, size in enumerate(others, 1):
         kept.append(max(1, min(size, copies - sum(kept) - (len(others) - place))))
+    return kept
+
+
+def build_rack_loss(cluster: Cluster, racks: Sequence[int], *, uses_racks: bool) -> ScenarioGroup:
+    """Erase the largest local rack. `racks` holds the number of nodes in each."""
+    local = cluster.keep_local()
+    kept = reduce_racks(racks, local.replicas[0])
     spec = local.build_spec(racks=kept, uses_racks=uses_racks)
     nodes = [f"n{number}" for number in range(1, kept[0] + 1)]
     scenario = fail_nodes(local, "wipe", nodes, "a rack is destroyed", size=spec.nodes)

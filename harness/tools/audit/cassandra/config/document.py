@@ -55,6 +55,8 @@ class Entry:
     """Why the entry has no effect, if it has none."""
     ambiguity: Ambiguity | None = None
     """Set if `value` is only assumed."""
+    content: str = ""
+    """The keys and values of a map or a list, whose `value` is empty."""
 
     def resolve(self, variables: Mapping[str, str], *, spring: bool = False) -> Entry:
         """Replace the text of the value with its canonical form. Raises `UserError` if it is invalid.

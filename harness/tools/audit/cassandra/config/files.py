@@ -136,12 +136,18 @@ def read_files(
     return Files(options, product, loaded, documents, overrides, keyspaces, groups, evidence, tuple(unread))
 
 
+def find_setting_name(key: str) -> str:
+    """Return the canonical name of a key of `--set`."""
+    spelling = re.sub(r"[.-]", "_", key)
+    return _ALIASES.get(spelling, spelling)
+
+
 def parse_change(change: Change) -> dict[str, Entry]:
     """Return settings as entries, by their canonical names. Raises `UserError` for a bad key or value."""
     entries = {}
     for key, text in change.items():
         spelling = re.sub(r"[.-]", "_", key)
-        name = _ALIASES.get(spelling, spelling)
+        name = find_setting_name(key)
         if name not in RULES:
             raise make_unknown_name_error("--set key", key, RULES)
         option = OPTIONS.get(name, "--set")

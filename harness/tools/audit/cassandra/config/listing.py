@@ -33,7 +33,7 @@ def list_settings(resolution: Resolution) -> Iterator[Setting]:
     files = resolution.files
     for name, entry in resolution.values.items():
         if entry.value and (entry.origin.file or _applies(name, resolution)):
-            yield _describe(entry, resolution)
+            yield describe_entry(entry, resolution)
     others: list[tuple[Entry, str]] = [
         (entry, entry.role) for document in files.documents for entry in document.entries
     ]
@@ -43,7 +43,7 @@ def list_settings(resolution: Resolution) -> Iterator[Setting]:
         others += [(entry, role) for entry in (*each.factors.values(), *each.entries.values())]
     for entry, role in others:
         if entry is not resolution.values.get(entry.name):
-            yield _describe(entry, resolution, role)
+            yield describe_entry(entry, resolution, role)
 
 
 def is_safe_to_show(entry: Entry) -> bool:
@@ -70,7 +70,7 @@ def _applies(name: str, resolution: Resolution) -> bool:
     )
 
 
-def _describe(entry: Entry, resolution: Resolution, role: str = "") -> Setting:
+def describe_entry(entry: Entry, resolution: Resolution, role: str = "") -> Setting:
     chosen = resolution.values.get(entry.name)
     note = entry.ignored or entry.note
     status: Status = "tested"

@@ -42,15 +42,17 @@ def _resolve_delivery_timeout(resolution: Resolution) -> None:
     values = resolution.values
     client = resolution.files.clients["producer"]
     shortest_ms = int(values["request.timeout.ms"]) + int(values["linger.ms"])
+    cause = "request.timeout.ms"
     if client == "aiokafka":
         timeout, note = values["request.timeout.ms"].text, "aiokafka retries until request.timeout.ms"
     elif client == "librdkafka" and values["transactional.id"].text:
         timeout, note = values["transaction.timeout.ms"].text, "librdkafka uses transaction.timeout.ms"
+        cause = "transaction.timeout.ms"
     elif client == "java" and shortest_ms > int(values[DELIVERY_TIMEOUT]):
         timeout, note = str(min(shortest_ms, int(MAX_INT))), "raised to request.timeout.ms plus linger.ms"
     else:
         return
-    _set_implied_default(resolution, DELIVERY_TIMEOUT, timeout, note)
+    _set_implied_default(resolution, DELIVERY_TIMEOUT, timeout, note, cause)
 
 
 def _resolve_producer_idempotence(resolution: Resolution) -> None:
@@ -61,12 +63,16 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
         # aiokafka turns idempotence on without checking the setting.
         if values[IDEMPOTENCE].entry and values[IDEMPOTENCE].text == "false" and client != "aiokafka":
             raise _conflict_error(resolution, IDEMPOTENCE, "transactional.id", "true")
-        values[IDEMPOTENCE] = replace(values[IDEMPOTENCE], text="true", note="required by transactional.id")
+        values[IDEMPOTENCE] = replace(
+            values[IDEMPOTENCE], text="true", note="required by transactional.id", cause="transactional.id"
+        )
     if values[IDEMPOTENCE].text == "false":
         return
-    _set_implied_default(resolution, "acks", "all", "required by idempotence")
+    _set_implied_default(resolution, "acks", "all", "required by idempotence", IDEMPOTENCE)
     if int(values[IN_FLIGHT]) > MAX_IDEMPOTENT_IN_FLIGHT:
-        _set_implied_default(resolution, IN_FLIGHT, str(MAX_IDEMPOTENT_IN_FLIGHT), "required by idempotence")
+        _set_implied_default(
+            resolution, IN_FLIGHT, str(MAX_IDEMPOTENT_IN_FLIGHT), "required by idempotence", IDEMPOTENCE
+        )
     is_logged = "producer" in resolution.files.effective
     limit = MAX_IDEMPOTENT_IN_FLIGHT
     requirements = (
@@ -80,7 +86,9 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
         if is_logged and not is_transactional:
             # The client has started, so it has turned idempotence off. Some versions log the value
             # from before.
-            values[IDEMPOTENCE] = replace(values[IDEMPOTENCE], text="false", note=f"turned off by {name}")
+            values[IDEMPOTENCE] = replace(
+                values[IDEMPOTENCE], text="false", note=f"turned off by {name}", cause=name
+            )
             return
         if name == IN_FLIGHT and client == "java" and not is_transactional and not values[IDEMPOTENCE].entry:
             resolution.warnings.append(
@@ -92,15 +100,19 @@ def _resolve_producer_idempotence(resolution: Resolution) -> None:
             cause = "transactional.id" if is_transactional else IDEMPOTENCE
             raise _conflict_error(resolution, name, cause, required)
         _set_implied_default(
-            resolution, IDEMPOTENCE, "false", f"turned off by {resolution.describe_setting_with_origin(name)}"
+            resolution,
+            IDEMPOTENCE,
+            "false",
+            f"turned off by {resolution.describe_setting_with_origin(name)}",
+            name,
         )
         return
 
 
-def _set_implied_default(resolution: Resolution, name: str, text: str, note: str) -> None:
+def _set_implied_default(resolution: Resolution, name: str, text: str, note: str, cause: str = "") -> None:
     value = resolution.values[name]
     if value.entry is None and value.text != text:
-        resolution.values[name] = replace(value, text=text, note=note)
+        resolution.values[name] = replace(value, text=text, note=note, cause=cause)
 
 
 def _conflict_error(resolution: Resolution, name: str, other: str, required: str) -> UserError:

@@ -6,6 +6,7 @@ Anything unrecognized is hidden.
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from .....api.text.masking import MASK, is_secret_name, mask_secrets_in_text
 from ...files.secrets import SECRET_HINT
@@ -25,7 +26,9 @@ def is_value_safe_to_show(entry: Entry) -> bool:
     return bool(accepting_roles(entry.name) or _PLAIN_VALUE.fullmatch(entry.value.strip()))
 
 
-def format_value_or_mask_if_secret(entry: Entry) -> str:
+def format_value_or_mask_if_secret(entry: Entry, resolved: str | None = None) -> str:
+    """Return the value of an entry, or the `resolved` one, whose placeholders are filled in."""
+    entry = entry if resolved is None else replace(entry, value=resolved)
     return (
         mask_secrets_in_text(entry.value.strip()[:MAX_SHOWN_LENGTH]) if is_value_safe_to_show(entry) else MASK
     )

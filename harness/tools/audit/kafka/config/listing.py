@@ -154,6 +154,11 @@ def _build_report_row_for_setting(
 def _unused_status(entry: Entry, translation: Translation) -> tuple[Status, str]:
     if entry.level == Level.OPTION and entry.name in translation.settings:
         return "tested", ""
+    return classify_unused(entry)
+
+
+def classify_unused(entry: Entry) -> tuple[Status, str]:
+    """Return the status of an assignment that no rule uses, and the reason for it."""
     if (entry.role, entry.name) == ("broker", "broker.rack") and not entry.ignored:
         return "tested", "see the scenario lost-rack"
     if entry.name == "processing.guarantee" and entry.ignored == streams.OWN_SETTING:

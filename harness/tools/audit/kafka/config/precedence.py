@@ -53,6 +53,8 @@ class Value:
     origin: Origin
     entry: Entry | None = None
     note: str = ""
+    cause: str = ""
+    """The setting that implies this value, if one does."""
 
     def __int__(self) -> int:
         return int(self.text)

@@ -70,6 +70,7 @@ def apply_options(statement: Statement, options: list[Option], variables: Mappin
 
     def make_entry(name: str, option: Option) -> Entry:
         entry = Entry(role, name, option.text, locate(option), option.name)
+        entry.content = ",".join(sorted(f"{item.name}={item.text}" for item in option.items))
         return entry.resolve(variables) if name in list_names(role) else entry
 
     for option in options:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import re
 from collections.abc import Iterator, Mapping
+from itertools import islice
 
 from ......api.errors import UserError
 from ....files.placeholders import expand_placeholders, has_placeholder
@@ -29,6 +30,8 @@ _DERIVED = (
 KEYS = {name: name for name in list_names("server") if name not in _DERIVED} | OLD_NAMES
 """The setting behind each key."""
 _MENTION = re.compile(rf"(?<![a-z])({'|'.join(sorted(KEYS, key=len, reverse=True))})\b", re.IGNORECASE)
+MAX_LEAVES, MAX_DEPTH = 1_000, 8
+"""Aliases can make a short YAML file endless."""
 _LOOPBACK = re.compile(r"localhost|127\..*|::1|")
 
 
@@ -78,6 +81,8 @@ def _read_entry(
     entry = Entry(
         "server", KEYS.get(key, key), tree.text, tree.origin, key, tree.to_key_value_assignment(key)
     )
+    if not tree.text:
+        entry.content = ",".join(sorted(islice(_list_leaves(tree), MAX_LEAVES)))
     if tree.is_null:
         entry.ignored = "it has no value, so the default applies"
     elif product == "scylla" and key in OLD_NAMES.values():
@@ -113,6 +118,13 @@ def _read_entry(
         entry.ignored = "a node has no such setting"
         document.warnings.append(f"{entry.origin}: {key} has no effect, because {entry.ignored}")
     return entry
+
+
+def _list_leaves(tree: Tree, path: tuple[str, ...] = ()) -> Iterator[str]:
+    yield f"{'.'.join(path)}={tree.text}"
+    children = [*tree.list_key_value_pairs(), *(("", item) for item in tree.list_sequence_items())]
+    for key, child in children if len(path) < MAX_DEPTH else ():
+        yield from _list_leaves(child, (*path, key))
 
 
 def _is_seed(root: Tree, provider: Tree) -> bool:

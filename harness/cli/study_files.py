@@ -1,0 +1,75 @@
+"""`chaos study FILES`: the configuration files from which a study starts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ...reports.advice import Line
+from ...reports.tools.audit_advice import name_topics
+from ...reports.tools.audit_verdict import describe_unresolved
+from ..api.settings import format_setting_value
+from ..tools.audit.experiments.deployment import Deployment, Model
+from ..tools.audit.model import ReadOptions
+from ..tools.audit.request import AuditRequest, choose_system, find_product, read_deployment
+
+NODES = "nodes"
+MAX_NAMES = 12
+
+
+class StudyFiles(NamedTuple):
+    system: str
+    nodes: int
+    settings: dict[str, Any]
+    """Those that all rows share."""
+    rows: list[dict[str, Any]]
+    """The other settings of each row, which can include `nodes`."""
+    lines: list[Line]
+    """How the files were read."""
+
+
+def read_study_files(paths: Sequence[str], rows: Sequence[Mapping[str, Any]]) -> StudyFiles:
+    """Read the files once for each row, with the row's settings in place of theirs.
+
+    One setting can imply another: with `acks=1`, the Java client turns idempotence off. Raises `UserError`.
+    """
+    request = AuditRequest(files=ReadOptions(tuple(paths)))
+    readings = [_read_row(request, row) for row in rows]
+    deployment, first = readings[0]
+    flat = [{**model.settings, NODES: model.nodes} for _, model in readings]
+    shared = {name: value for name, value in flat[0].items() if all(each.get(name) == value for each in flat)}
+    return StudyFiles(
+        first.system,
+        max(model.nodes for _, model in readings),
+        {name: value for name, value in shared.items() if name != NODES},
+        [{name: value for name, value in each.items() if name not in shared} for each in flat],
+        _describe(deployment),
+    )
+
+
+def _read_row(request: AuditRequest, row: Mapping[str, Any]) -> tuple[Deployment, Model]:
+    product = find_product(choose_system(request)[0])
+    given = {name: format_setting_value(value) for name, value in row.items() if value != "default"}
+    nodes = int(given.pop(NODES)) if NODES in given else None
+    own = {name: text for name, text in given.items() if product.has_setting(name)}
+    deployment = read_deployment(
+        AuditRequest(files=ReadOptions(request.files.paths, overrides=own, brokers=nodes))
+    )
+
+    model = next(iter(deployment.topics.values())).model
+    others = {name: text for name, text in given.items() if name not in own}
+    return deployment, Model(model.system, nodes or model.nodes, {**model.settings, **others})
+
+
+def _describe(deployment: Deployment) -> list[Line]:
+    configuration = deployment.configuration
+    lines = [Line("files", ", ".join(each.path for each in configuration.files))]
+    if configuration.topic_groups[1:]:
+        lines.append(
+            Line("studied", f"{name_topics(configuration.topic_groups[0])}, with the weakest settings")
+        )
+    values = (value for each in deployment.lines.values() for value in each)
+    if unused := list(dict.fromkeys(value.name for value in values if value.use != "run")):
+        lines.append(Line("not used", name_topics(unused, MAX_NAMES)))
+    lines += [Line("unresolved", describe_unresolved(item)) for item in configuration.unresolved]
+    return lines + [Line("warning", text) for text in configuration.warnings]

@@ -1,0 +1,109 @@
+"""Compares what follows from the settings without a run: the named risks, and the limits on absences."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from math import inf
+from typing import Literal
+
+import msgspec
+
+from ..experiments.failures import LOSSES
+from ..experiments.limits import Limit
+from ..experiments.needs import falls_short, find_need
+from ..model import Need, Origin
+from ..quantities import format_duration, format_size
+from .changes import Pair
+
+
+class Exposure(msgspec.Struct, frozen=True, kw_only=True):
+    """A risk that only one version has, or a limit that differs."""
+
+    kind: Literal["risk", "limit"]
+    name: str
+    """That which `--accept` takes for a risk, and `--tolerate` for a limit."""
+    is_worse: bool
+    fails: bool
+    before: str
+    after: str
+    problem: str
+    """The risk, or the consequence of exceeding the limit, as a clause."""
+    origin: Origin
+    settings: tuple[str, ...]
+    """The changed settings from which it follows."""
+    topics: tuple[str, ...] = ()
+
+
+def compare_risks(pair: Pair) -> Iterator[Exposure]:
+    for is_worse, own, other in ((True, pair.after, pair.before), (False, pair.before, pair.after)):
+        # With a second replica, the risks of elections appear, but the data has only become safer.
+        known = {*(risk.name for risk in other.risks), *other.moot_risks}
+        for risk in own.risks:
+            if risk.name not in known:
+                yield Exposure(
+                    kind="risk",
+                    name=risk.name.value,
+                    is_worse=is_worse,
+                    fails=is_worse and not (risk.accepted or risk.advisory),
+                    before="no" if is_worse else "yes",
+                    after=("accepted" if risk.accepted else "yes") if is_worse else "no",
+                    problem=risk.problem,
+                    origin=risk.origin,
+                    settings=_find_settings(pair, [risk.origin]),
+                )
+
+
+def compare_limits(pair: Pair, needs: Mapping[str, Need], accepted: Collection[str]) -> Iterator[Exposure]:
+    """A shorter limit fails if data is lost beyond it, unless it allows the absence that the user needs."""
+    old, new = _index(pair.before.limits), _index(pair.after.limits)
+    expiries = tuple(name for name, edit in pair.edits.items() if edit.after.use == "limit")
+    for key in {**new, **old}:
+        was, now = old.get(key), new.get(key)
+        shorter = min(filter(None, (was, now)), key=_get_amount)
+        if _get_amount(was) == _get_amount(now):
+            continue
+        is_worse = shorter is now
+        need, is_given = find_need(shorter, needs, accepted)
+        is_unmet = falls_short(shorter, need)
+        # Other levels, or a second replica, give a node something to miss. That alone shortens nothing.
+        if not (was and now) and not (expiries or is_unmet):
+            continue
+
+        loses = shorter.harm in LOSSES and not shorter.advisory and shorter.risk not in accepted
+        origins = [each.origin for each in (was, now) if each]
+        yield Exposure(
+            kind="limit",
+            name=shorter.name,
+            is_worse=is_worse,
+            fails=is_worse and (is_unmet or (loses and not is_given)),
+            before=_format_amount(was),
+            after=_format_amount(now),
+            problem=shorter.consequence,
+            origin=shorter.origin,
+            settings=_find_settings(pair, origins) or expiries or (*pair.edits,) * (is_worse and is_unmet),
+        )
+
+
+def _find_settings(pair: Pair, origins: Sequence[Origin]) -> tuple[str, ...]:
+    """Return the changed settings that are at one of these places, in either version."""
+    return tuple(name for name, edit in pair.edits.items() if any(each.origin in origins for each in edit))
+
+
+def _index(limits: Sequence[Limit]) -> dict[tuple[str, str, bool], Limit]:
+    """Return the limit that is reached first for each absence and harm, by time and by size."""
+    finite = sorted((limit for limit in limits if not limit.is_endless), key=_get_amount, reverse=True)
+    return {(limit.name, limit.harm, limit.after_ms is None): limit for limit in finite}
+
+
+def _get_amount(limit: Limit | None) -> float:
+    if limit is None:
+        return inf
+    return (limit.after_bytes or 0) if limit.after_ms is None else limit.after_ms
+
+
+def _format_amount(limit: Limit | None) -> str:
+    if limit is None:
+        return "no limit"
+    if limit.after_ms is None:
+        return format_size(limit.after_bytes or 0)
+    return format_duration(limit.after_ms) if limit.after_ms else "no time"

@@ -1,0 +1,238 @@
+"""The earlier version of a user's files: a commit of their repository, or another directory.
+
+Paths are absolute, and name the place that a file has, or had, beside the current ones.
+"""
+
+# The tests of `Path` raise an error for a name that is too long.
+# ruff: noqa: PTH112, PTH113
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Protocol
+
+from ....api.errors import UserError
+
+SHORT_HASH = 7
+_BLOB = re.compile(rb"([0-9a-f]{40,64}) blob (\d+)")
+_SUBMODULE = b"160000"
+_GIT_VARIABLES = {"GIT_OPTIONAL_LOCKS": "0", "GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
+"""Git would otherwise refresh the index, and fetch the missing files of a partial clone."""
+_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE")
+"""Git sets these for a hook, relative to a directory that need not be ours."""
+
+
+class Revision(Protocol):
+    name: str
+    """The label of its column."""
+
+    @property
+    def paths(self) -> Collection[Path]:
+        """The files that it has."""
+
+    def read(self, paths: Sequence[Path], limit: int) -> dict[Path, bytes | None]:
+        """Return the content of those of the files that it has, or None for one above `limit` bytes."""
+
+    def select_unversioned(self, paths: Sequence[Path]) -> set[Path]:
+        """Return those of the current files that no revision can have."""
+
+
+def open_revision(name: str, paths: Sequence[Path]) -> Revision:
+    """Return the directory or the commit `name`, as a version of `paths`. Raises `UserError` for neither."""
+    if not name.strip():
+        raise UserError("--against: expected a git revision or a directory, as in --against main")
+    top = _find_repository(paths)
+    commit = _resolve_commit(top, name) if top else None
+    if os.path.isdir(name):
+        if commit:
+            raise UserError(
+                f"--against {name}: this is both a directory and a git revision: "
+                f"pass ./{name} for the directory, or {name}~0 for the revision"
+            )
+        return Directory(name, paths)
+    if top is None:
+        raise UserError(
+            f"--against {name}: there is no such directory, and the files are not in a git repository: "
+            "pass the directory that has their earlier version"
+        )
+    if commit is None:
+        is_shallow = _run_git(top, "rev-parse", "--is-shallow-repository").stdout.strip() == b"true"
+        fix = (
+            "this clone is shallow, so first run `git fetch --depth=1 origin REVISION`, and pass FETCH_HEAD"
+            if is_shallow
+            else "pass a branch, a tag or a commit, such as HEAD or origin/main"
+        )
+        raise UserError(f"--against {name}: there is no such directory or git revision: {fix}")
+    return Commit(commit[:SHORT_HASH] if name == commit else name, top, commit)
+
+
+class Directory:
+    """A copy of the current directory, or of one that contains the files."""
+
+    def __init__(self, name: str, paths: Sequence[Path]) -> None:
+        self.name = name
+        self._copy = copy = Path(name).resolve()
+        common = Path(os.path.commonpath([path.parent for path in paths]))
+        folders = dict.fromkeys([Path.cwd(), *(path.parent for path in paths), common, *common.parents])
+        if copy in (common, Path.cwd()) and all(path.is_relative_to(copy) for path in paths):
+            raise UserError(f"--against {name}: the files are in this directory: pass another copy of it")
+
+        def count_found(folder: Path) -> int:
+            inside = {path: copy / path.relative_to(folder) for path in paths if path.is_relative_to(folder)}
+            return sum(os.path.isfile(other) for path, other in inside.items() if other != path)
+
+        # `chaos audit new/kafka.yaml --against old` can mean old/new/kafka.yaml or old/kafka.yaml.
+        best = max(folders, key=count_found)
+        self._original = best if count_found(best) else common
+
+    @cached_property
+    def paths(self) -> set[Path]:
+        found: set[Path] = set()
+        for folder, folders, names in os.walk(self._copy):
+            folders[:] = [each for each in folders if each != ".git"]
+            original = self._original / Path(folder).relative_to(self._copy)
+            found.update(original / name for name in names)
+        return found
+
+    def read(self, paths: Sequence[Path], limit: int) -> dict[Path, bytes | None]:
+        inside = (path for path in paths if path.is_relative_to(self._original))
+        copies = {path: self._copy / path.relative_to(self._original) for path in inside}
+        try:
+            return {
+                path: copy.read_bytes() if copy.stat().st_size <= limit else None
+                for path, copy in copies.items()
+                if copy.is_file()
+            }
+        except OSError as error:
+            raise UserError(
+                f"--against {self.name}: cannot read {error.filename}: {error.strerror}"
+            ) from None
+
+    def select_unversioned(self, paths: Sequence[Path]) -> set[Path]:
+        return {path for path in paths if not path.is_relative_to(self._original)}
+
+
+class Commit:
+    """A commit, read only through git's plumbing. A checkout, an archive or a diff would run the hooks, the
+    filters and the converters that the repository configures.
+    """
+
+    def __init__(self, name: str, top: Path, commit: str) -> None:
+        self.name = name
+        self._top = top
+        self._commit = commit
+
+    @cached_property
+    def _modes(self) -> dict[Path, bytes]:
+        listing = self._read_git("ls-tree", "-r", "-z", "--full-tree", self._commit)
+        entries = (entry.partition(b"\t") for entry in listing.split(b"\0") if entry)
+        return {self._top / os.fsdecode(name): facts.split()[0] for facts, _, name in entries}
+
+    @property
+    def paths(self) -> Collection[Path]:
+        return self._modes.keys()
+
+    def read(self, paths: Sequence[Path], limit: int) -> dict[Path, bytes | None]:
+        blobs = dict(self._find_blobs(paths))
+        wanted = {path: blob for path, (blob, size) in blobs.items() if size <= limit}
+        stream = self._read_git("cat-file", "--batch", lines=list(wanted.values()))
+        contents: dict[Path, bytes | None] = dict.fromkeys(blobs)
+        position = 0
+        for path in wanted:
+            start = stream.index(b"\n", position) + 1
+            contents[path] = stream[start : start + blobs[path][1]]
+            position = start + blobs[path][1] + 1
+        return contents
+
+    def select_unversioned(self, paths: Sequence[Path]) -> set[Path]:
+        targets = {path: path.resolve() for path in paths}
+        inside = {
+            path: self._name_in_tree(each) for path, each in targets.items() if each.is_relative_to(self._top)
+        }
+        ignored = _run_git(
+            self._top, "check-ignore", "--stdin", "-z", data=b"\0".join(inside.values())
+        ).stdout.split(b"\0")
+        return {
+            path
+            for path in paths
+            if path not in inside or (inside[path] in ignored and targets[path] not in self._modes)
+        }
+
+    def _find_blobs(self, paths: Sequence[Path]) -> Iterator[tuple[Path, tuple[bytes, int]]]:
+        inside = [path for path in paths if path.is_relative_to(self._top) and "\n" not in str(path)]
+        for path in inside:
+            if any(self._modes.get(parent) == _SUBMODULE for parent in path.parents):
+                raise UserError(
+                    f"{os.path.relpath(path)} is in a submodule, whose files {self.name} does not have: "
+                    "run chaos in the submodule, against one of its own revisions"
+                )
+
+        queries = [f"{self._commit}:".encode() + self._name_in_tree(path) for path in inside]
+        answers = iter(
+            self._read_git("cat-file", "--batch-check", "--follow-symlinks", lines=queries).split(b"\n")
+        )
+        for path in inside:
+            answer = next(answers)
+            if found := _BLOB.fullmatch(answer):
+                yield path, (found[1], int(found[2]))
+            elif re.fullmatch(rb"(symlink|dangling|loop|notdir) \d+", answer):
+                next(answers)  # The target of a link that leads to no file of the commit.
+            elif answer.endswith(b" missing") and path in self._modes:
+                raise self._make_error(f"the clone lacks {os.path.relpath(path)}".encode())
+
+    def _name_in_tree(self, path: Path) -> bytes:
+        return os.fsencode(path.relative_to(self._top))
+
+    def _read_git(self, *arguments: str, lines: Sequence[bytes] = ()) -> bytes:
+        done = _run_git(self._top, *arguments, data=b"".join(line + b"\n" for line in lines))
+        if done.returncode:
+            raise self._make_error(done.stderr)
+        return done.stdout
+
+    def _make_error(self, message: bytes) -> UserError:
+        reason = message.decode(errors="replace").strip().rpartition("\n")[2]
+        return UserError(
+            f"--against {self.name}: git cannot read this revision ({reason}): in a partial clone, "
+            "first run `git fetch --refetch --no-filter origin REVISION`"
+        )
+
+
+def _find_repository(paths: Sequence[Path]) -> Path | None:
+    """Return the working tree of the current directory if it has one of the files, or else that of a file."""
+    folders = (next(filter(os.path.isdir, path.parents)) for path in paths)
+    for folder in dict.fromkeys([Path.cwd(), *folders]):
+        if not any(os.path.lexists(each / ".git") for each in (folder, *folder.parents)):
+            continue
+        done = _run_git(folder, "rev-parse", "--show-toplevel")
+        if done.returncode:
+            reason = done.stderr.decode(errors="replace").strip().partition("\n")[0]
+            raise UserError(f"--against: git cannot open the repository of {folder}: {reason}")
+        top = Path(os.fsdecode(done.stdout.removesuffix(b"\n")))
+        if any(path.is_relative_to(top) for path in paths):
+            return top
+    return None
+
+
+def _resolve_commit(top: Path, name: str) -> str | None:
+    done = _run_git(top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}")
+    commit = done.stdout.decode(errors="replace").strip()
+    return commit if done.returncode == 0 and re.fullmatch("[0-9a-f]+", commit) else None
+
+
+def _run_git(folder: Path, *arguments: str, data: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    environment = {name: value for name, value in os.environ.items() if name not in _HOOK_VARIABLES}
+    # `core.fsmonitor` names a program that git starts whenever it reads the index.
+    command = ["git", "-C", str(folder), "-c", "core.fsmonitor=false", *arguments]
+    try:
+        return subprocess.run(
+            command, input=data, capture_output=True, env=environment | _GIT_VARIABLES, check=False
+        )
+    except FileNotFoundError:
+        raise UserError(
+            "--against: git is not installed, and the files are in a repository: install git"
+        ) from None
