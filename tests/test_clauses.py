@@ -9,14 +9,17 @@ import pytest
 
 RULES = """\
 def is_late(waited, limit, is_excused):
-    return waited > limit and not is_excused
+    return True if waited > limit and not is_excused else False
 
 
 def clamp(value):
     return max(value, 0)
 """
 TESTS = """\
-from rules import is_late
+from rules import clamp, is_late
+
+def test_positive():
+    assert clamp(1) == 1
 
 def test_limit():
     assert is_late(3, 2, False) and not is_late(1, 2, False)
@@ -38,8 +41,8 @@ def test_untested_clauses_are_listed_and_changed_lines_are_selected(tmp_path):
     command = sys.executable, "-m", "pytest", "-q", "-p", "tests.clauses", "--clauses", "rules.py"
     whole = run(*command)
     assert whole.returncode == 1
-    assert "rules.py:2: no test fails: not is_excused" in whole.stdout
-    assert "4 clauses: 1 needed, 1 no test fails, 2 not reached" in whole.stdout
+    assert "rules.py:2: decides in no test: not is_excused" in whole.stdout
+    assert "4 clauses: 2 needed, 1 no test fails, 1 decides in no test" in whole.stdout
 
     run("git", "init")
     run("git", "add", "rules.py")
