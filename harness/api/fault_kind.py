@@ -30,6 +30,7 @@ from .cluster import Evidence
 from .errors import UserError, make_unknown_name_error
 from .schedule import MESSAGE_KINDS
 from .settings import Setting, Value
+from .sites import extend_to_machines
 from .system import System
 from .topology import Link, get_network_links_between_hosts, get_network_links_of_nodes
 
@@ -143,6 +144,8 @@ class FaultKind:
     """The name shared by fault kinds whose effects on one node or link are combined. Defaults to this
     kind's name.
     """
+    hits_machine: bool = False
+    """True if the fault also hits the nodes that share a machine with its targets (`NodeInfo.machine`)."""
     excuses_exit: bool = False
     """True if a target may exit because of this fault. The node is then restarted when the fault ends."""
 
@@ -196,6 +199,8 @@ class FaultKind:
     def select_targets(self, fault: ActiveFault) -> tuple[str, ...]:
         """Return the nodes and client hosts that the fault affects. Called when the fault starts."""
         found = fault.nodes(fault.scheduled.selector)
+        if self.hits_machine:
+            found = extend_to_machines(fault.cluster.topology, found)
         members = fault.cluster.members
         clients = fault.cluster.topology.clients
         if self.can_target_services:

@@ -12,7 +12,7 @@ A selector is resolved against the cluster's state when the fault starts. It is 
   `outside-isr(orders/0)`, `successor(orders/0)`, `coordinator(TXN)`, `group-coordinator(GROUP)`,
   `controller`
 - a function of a store: `replicas(KEY)`, `owner(KEY)`, `outside(KEY)` and, with consensus, `leader(KEY)`
-- a site that the settings name: `datacenter(dc1)`, `rack(dc1/a)`
+- a site that the settings name: `datacenter(dc1)`, `rack(dc1/a)`, `rack(a)`
 - a function of the run's past: `previous`, `faulty`, `healed`, `busiest`, `most-behind`,
   `former-leader(orders/0)`
 
@@ -33,6 +33,7 @@ from collections.abc import Sequence
 import msgspec
 
 from .errors import UserError, make_unknown_name_error
+from .sites import SITES, select_site
 from .system import ClusterView, RoleUnknownError
 from .topology import Topology
 
@@ -285,7 +286,9 @@ def _sample_from_all_nodes(how: str, topology: Topology, rng: random.Random) -> 
     everyone = [node.name for node in topology.founders]
     if how not in ("minority", "majority"):
         return _pick_random_nodes(how, everyone, rng)
-    groups = [[n.name for n in topology.founders if n.role == role] for role in list_node_roles(topology)]
+    # A node on another's machine is hit with that one. Drawn by itself, it would add to the minority.
+    nodes = [node for node in topology.founders if not node.machine]
+    groups = [[n.name for n in nodes if n.role == role] for role in list_node_roles(topology)]
     return [name for group in groups for name in _pick_random_nodes(how, group, rng)]
 
 
@@ -308,6 +311,8 @@ def _select_by_function(
     """Return the nodes that a function such as `leader` matches, or a random candidate if that is unknown."""
     if argument is None:
         argument = _choose_subject(function, topology, rng)
+    if function in SITES and any(node.rack for node in topology.nodes):
+        return select_site(topology, function, argument)
     try:
         return view.select(function, argument)
     except RoleUnknownError as error:

@@ -43,6 +43,11 @@ class NodeInfo(msgspec.Struct, frozen=True):
     """The purposes of the ports that no backend may renumber. That of the client port is empty."""
     is_proxy: bool = False
     """True for a service through which the clients connect."""
+    datacenter: str = ""
+    rack: str = ""
+    """The node's place, which `datacenter(NAME)` and `rack(NAME)` select. Empty if it has none."""
+    machine: str = ""
+    """Another node whose machine this one shares, so that a fault of either hits both."""
 
 
 class Topology(msgspec.Struct, frozen=True):

@@ -25,6 +25,7 @@ from ..api.injection.request_orders import RequestOrders
 from ..api.node import Address, MessageDelays, NodeEvent
 from ..api.schedule import MESSAGE_KINDS
 from ..api.settings import Setting
+from ..api.sites import CLIENT_RACK, locate_host
 from ..api.text.formatting import format_duration
 from ..api.topology import Topology
 from ..console import capture_console, read_last_lines
@@ -169,8 +170,17 @@ class SimCluster:
         for client in topology.clients:
             world.get_or_create_host(client)
         world.network.on_late_delivery = lambda fields: self._emit_event("network", "late-delivery", fields)
+        world.network.measure_distance_ns = self._measure_distance_ns
         world.loop.applications = frozenset(node.name for node in topology.applications)
         world.loop.default_exception_handler = self._report_unhandled_exception  # type: ignore[method-assign]
+
+    def _measure_distance_ns(self, source: str, target: str) -> int:
+        client_rack = str(self._config.get(CLIENT_RACK, ""))
+        here, there = (locate_host(self._topology, host, client_rack) for host in (source, target))
+        if here == there or not (here.rack and there.rack):
+            return 0
+        physics = self._world.physics
+        return physics.zone_latency_ns + physics.datacenter_latency_ns * (here.datacenter != there.datacenter)
 
     # lifecycle
 

@@ -28,6 +28,7 @@ from ..api.history.op_kinds import KINDS
 from ..api.history.ops import NEMESIS
 from ..api.schedule import BEFORE_CRASH, Fault, Schedule
 from ..api.selectors import PAST_FUNCTIONS, list_subjects, parse_node_selector, resolve_selector_to_hosts
+from ..api.sites import extend_links_to_machines
 from ..api.system import ClusterView, System
 from ..api.topology import PROGRAM, Link, Topology
 from .conditions import ConditionWaiter, get_selector, validate_condition
@@ -425,6 +426,8 @@ class Injector:
         try:
             active.targets = await self._select_targets(active)
             active.links = kind.select_links(active)
+            if kind.hits_machine:
+                active.links = extend_links_to_machines(self.site.cluster.topology, active.links)
         except Exception as error:
             self._record_fault_error(
                 kind.name, value, error, f"fault {position} ({kind.name} {fault.selector})"

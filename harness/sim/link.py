@@ -50,7 +50,13 @@ class SimulatedLink:
     )
 
     def __init__(
-        self, source: Host, target: Host, choices: Choices, physics: SimParameters, now_ns: Callable[[], int]
+        self,
+        source: Host,
+        target: Host,
+        choices: Choices,
+        physics: SimParameters,
+        now_ns: Callable[[], int],
+        distance_ns: int = 0,
     ) -> None:
         self.key = (source.name, target.name)
         self.now_ns = now_ns
@@ -74,7 +80,7 @@ class SimulatedLink:
             self._floor_ns, self._spread_ns = LOOPBACK_MIN_NS, LOOPBACK_MAX_NS - LOOPBACK_MIN_NS
             self._tail = 0.0
         else:
-            self._floor_ns = physics.latency_min_ns
+            self._floor_ns = physics.latency_min_ns + distance_ns
             self._spread_ns = physics.latency_max_ns - physics.latency_min_ns
             self._tail = physics.latency_tail_ns / (1 - TAIL_FROM) ** 2
 

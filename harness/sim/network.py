@@ -62,6 +62,8 @@ class Network:
         self.hosts: dict[str, Host] = {}
         self.connections: dict[int, tuple[SimTransport, SimTransport]] = {}
         self.on_late_delivery: Callable[[dict[str, Any]], None] = lambda fields: None
+        self.measure_distance_ns: Callable[[str, str], int] = lambda source, target: 0
+        """Returns the latency that the places of two hosts add to their link."""
         self._connections_made = 0
         self._by_address: dict[str, Host] = {}
         self._links: dict[tuple[str, str], SimulatedLink] = {}
@@ -91,7 +93,12 @@ class Network:
         link = self._links.get(key)
         if link is None:
             link = SimulatedLink(
-                self.hosts[source], self.hosts[target], self.choices, self.physics, lambda: self.loop.now_ns
+                self.hosts[source],
+                self.hosts[target],
+                self.choices,
+                self.physics,
+                lambda: self.loop.now_ns,
+                self.measure_distance_ns(source, target),
             )
             self._links[key] = link
         return link

@@ -8,9 +8,15 @@ from typing import Any
 import msgspec
 
 from ..api.config.node_times import KEEP_GAPS, START_TIME, STOP_TIME
-from ..api.settings import Scope, Setting
+from ..api.settings import Ignored, Scope, Setting
 
 harness = Scope("harness")
+MAX_SITE_LATENCY_MS = 1_000.0
+
+
+def _without_sites(*names: str) -> Ignored:
+    return Ignored(f"without {' or '.join(names)}", lambda usage: not any(map(usage.config.get, names)))
+
 
 SETTINGS: tuple[Setting, ...] = (
     harness("sim.latency.min.ms", 0.2, "minimum one-way latency of a link", minimum=0.0),
@@ -21,6 +27,22 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=0.0,
     ),
     harness("sim.latency.tail.ms", 8.0, "maximum extra latency of the slowest 2 % of packets", minimum=0.0),
+    harness(
+        "sim.latency.zone.ms",
+        0.0,
+        "extra one-way latency between nodes in different racks (zones), and to clients with `client.rack`",
+        minimum=0.0,
+        maximum=MAX_SITE_LATENCY_MS,
+        ignored=(_without_sites("broker.rack", "ring.locations"),),
+    ),
+    harness(
+        "sim.latency.datacenter.ms",
+        0.0,
+        "further one-way latency between nodes in different data centers",
+        minimum=0.0,
+        maximum=MAX_SITE_LATENCY_MS,
+        ignored=(_without_sites("ring.locations"),),
+    ),
     harness("sim.fsync.min.ms", 1.0, "minimum duration of an fsync", minimum=0.0),
     harness(
         "sim.fsync.max.ms",
@@ -76,6 +98,8 @@ class SimParameters(msgspec.Struct, frozen=True):
     start_stagger_ns: int
     gc_callbacks: int
     trace: bool
+    zone_latency_ns: int = 0
+    datacenter_latency_ns: int = 0
 
 
 def read_sim_parameters(config: Mapping[str, Any]) -> SimParameters:
@@ -97,4 +121,6 @@ def read_sim_parameters(config: Mapping[str, Any]) -> SimParameters:
         start_stagger_ns=read_ms_as_ns("sim.start.stagger.ms"),
         gc_callbacks=int(values["sim.gc.callbacks"]),
         trace=bool(values["sim.trace"]),
+        zone_latency_ns=read_ms_as_ns("sim.latency.zone.ms"),
+        datacenter_latency_ns=read_ms_as_ns("sim.latency.datacenter.ms"),
     )

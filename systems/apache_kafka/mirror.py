@@ -21,9 +21,10 @@ def mirror_model(run: ModelledRun) -> dict[str, Any]:
         # The bundled broker has no such delays.
         **{timer.name: 1_000 for timer in TIMERS},
     }
-    controllers = [node.name for node in run.topology.with_role("controller")]
-    if not run.singled_out.isdisjoint(controllers):
-        settings[CONTROLLERS.name] = len(controllers)
+    # One controller is enough, unless their places or a fault tell them apart.
+    controllers = run.topology.with_role("controller")
+    are_distinct = any(node.rack or node.machine or node.name in run.singled_out for node in controllers)
+    settings[CONTROLLERS.name] = len(controllers) if are_distinct else 1
     if "power" in run.fault_kinds:
         settings[DISK_IMAGE_MOUNT.name] = "defaults"
     # Kafka rejects the values that only make a simulation shorter.

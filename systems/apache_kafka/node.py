@@ -14,6 +14,7 @@ from ...harness.nodes.configuration import format_address, get_setting_values, w
 from ...harness.nodes.external import run_external_node
 from ...harness.nodes.external_base import JavaNode
 from ..broker.timeouts import get_request_timeout_ms
+from ..broker.zones import BROKER_RACK, RACK_AWARE, REPLICA_SELECTOR, SELECTOR_CLASSES
 from .coordinator_log import CoordinatorLog
 from .led_partitions import LeaderMonitor
 from .logs import configure_logging
@@ -83,6 +84,10 @@ class KafkaNode(JavaNode):
             if self._serves
             else {}
         )
+        if self._serves and (rack := topology.get_node(file.name).rack):
+            properties[BROKER_RACK.name] = rack
+        if self._serves and REPLICA_SELECTOR.read(config) == RACK_AWARE:
+            properties[REPLICA_SELECTOR.name] = SELECTOR_CLASSES[RACK_AWARE]
         return {
             **get_setting_values(file, tuple(setting for setting in KAFKA if setting.name not in FEATURES)),
             **(copies | in_sync | properties),

@@ -69,7 +69,8 @@ def place_replicas(
     if assigned := parse_assignments(config).get(topic):
         return [assigned[index % len(assigned)] for index in range(count)]
     if config.get(PLACEMENT.name) == "round-robin":
-        return assign_replicas(_list_brokers(topology), count, factor, already=0)
+        racks = {node.id: node.rack for node in topology.nodes}
+        return assign_replicas(_list_brokers(topology), count, factor, already=0, racks=racks)
     return ()
 
 

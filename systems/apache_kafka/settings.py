@@ -4,13 +4,17 @@ where to get the Kafka JAR files.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from msgspec.structs import replace
 
 from ...harness.api.settings import Scope
 from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import Jars
+from ..broker import zones
 from ..broker.releases import RELEASES
-from ..broker.settings import AS_KAFKA, BROKER
+from ..broker.settings import AS_KAFKA, AUTO_REBALANCE, BROKER
 from ..broker.timeouts import SETTINGS as TIMEOUT_SETTINGS
 from ..clients.kafka.request_faults import LATE_REQUEST, LATE_SENDER
 from ..clients.kafka.settings import CLIENT_SETTINGS
@@ -23,12 +27,10 @@ ROLES = Scope("broker")(
     "With `broker`, the controllers run as separate processes and can elect any surviving broker",
     choices=("broker,controller", "broker"),
 )
-CONTROLLERS = Scope("server")(
-    "kafka.controllers",
-    1,
-    "How many controllers run as separate processes with process.roles=broker",
-    minimum=1,
-    maximum=5,
+CONTROLLERS = replace(
+    zones.CONTROLLERS,
+    default=1,
+    doc="How many controllers run as separate processes with process.roles=broker",
     varies=(1,),
 )
 PLACEMENT = Scope("server")(
@@ -85,9 +87,13 @@ SHARE_GROUPS = (
         maximum=30_000,
     ),
 )
-KAFKA = tuple(
+_CHANGES: Mapping[str, Mapping[str, Any]] = {
     # Apache Kafka 4 rejects the tiny segments that the bundled broker tries.
-    replace(setting, varies=(setting.default,)) if setting.name == "log.segment.bytes" else setting
+    "log.segment.bytes": {"varies": (1 << 20,)},
+    AUTO_REBALANCE.name: {"default": True},
+}
+KAFKA = tuple(
+    replace(setting, **_CHANGES.get(setting.name, {}))
     for setting in (*BROKER, *TIMERS, *SHARE_GROUPS)
     if setting.name not in AS_KAFKA
 )
@@ -98,6 +104,7 @@ SETTINGS = (
     *TIMEOUT_SETTINGS,
     ROLES,
     CONTROLLERS,
+    *zones.SETTINGS,
     PLACEMENT,
     ASSIGNMENT,
     LOG_LEVEL,

@@ -24,6 +24,7 @@ from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
 from ..broker.observation.situations import list_excluded_situations
+from ..broker.zones import CONTROLLER_RACK, list_broker_racks, place_controllers
 from ..clients.bundled import BundledServer
 from . import membership
 from .actions import ACTIONS, run_action
@@ -117,11 +118,14 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
         ports = {"quorum": 9093} if config["process.roles"] != "broker" else {}
-        separate = 0 if ports else CONTROLLERS.read(config)
-        controllers = (NodeInfo(f"c{i}", "controller", 100 + i, 9093) for i in range(1, separate + 1))
+        racks = enumerate(list_broker_racks(config, count), 1)
+        places = enumerate(() if ports else place_controllers(config, CONTROLLERS.read(config)), 1)
         return (
-            *(NodeInfo(f"b{i}", "broker", i, 9092, ports=ports) for i in range(1, count + 1)),
-            *controllers,
+            *(NodeInfo(f"b{i}", "broker", i, 9092, ports=ports, rack=rack) for i, rack in racks),
+            *(
+                NodeInfo(f"c{i}", "controller", 100 + i, 9093, rack=rack, machine=machine)
+                for i, (rack, machine) in places
+            ),
         )
 
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -129,7 +133,7 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
         if str(given.get("spares", 0)) != "0":
             # The voters of the controller quorum are fixed, so only a broker that is not one can come and go.
             defaults[ROLES.name] = "broker"
-        if str(CONTROLLERS.read(given)) != "1":
+        if str(CONTROLLERS.read(given)) != "1" or CONTROLLER_RACK.read(given):
             defaults[ROLES.name] = "broker"
         return defaults
 
@@ -142,11 +146,12 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
                 f"{ROLES.name}={config[ROLES.name]}: a spare broker cannot join the controller quorum: "
                 f"pass --set {ROLES.name}=broker"
             )
-        if CONTROLLERS.read(config) != 1 and config[ROLES.name] != "broker":
-            raise UserError(
-                f"{CONTROLLERS.name}: with {ROLES.name}={config[ROLES.name]}, every broker is a controller: "
-                f"pass --set {ROLES.name}=broker"
-            )
+        for setting in (CONTROLLER_RACK, CONTROLLERS):
+            if setting.read(config) != setting.default and config[ROLES.name] != "broker":
+                raise UserError(
+                    f"{setting.name}: with {ROLES.name}={config[ROLES.name]}, every broker is a controller: "
+                    f"pass --set {ROLES.name}=broker"
+                )
 
     def get_release(self, config: Mapping[str, Any]) -> Version | None:
         try:
@@ -219,7 +224,8 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         """Return the roles of the first queue, because the workload `messages` knows no partitions."""
-        return {"leader": ("q0/0",), "group-coordinator": ("q0",)} if "messages.queues" in config else {}
+        roles = {"leader": ("q0/0",), "group-coordinator": ("q0",)} if "messages.queues" in config else {}
+        return {**super().subjects(config), **roles}
 
     def get_load(self, workload: str) -> RealDefaults | None:
         # A driver's library may be much slower, and its findings were made at the workloads' own rates.

@@ -38,6 +38,7 @@ from .settings import AS_KAFKA
 from .standard_failures import choose_workload, list_failures
 from .timeouts import REAL_WORKLOAD_DEFAULTS, choose_defaults, choose_pace
 from .variations import list_variations
+from .zones import BROKER_RACK, choose_zone_defaults, list_racks, split_racks, validate_zones
 
 
 class KafkaSystem(System):
@@ -56,7 +57,13 @@ class KafkaSystem(System):
         is_single = has_real_defaults(given) and str(given.get("replication.factor")) == "1"
         minimum = {"min.insync.replicas": 1} if is_single else {}
         defaults = choose_defaults(given) | choose_request_defaults(given) | minimum
-        return defaults | choose_delivery_defaults(given, defaults)
+        return defaults | choose_delivery_defaults(given, defaults) | choose_zone_defaults(given)
+
+    def count_needed_nodes(self, given: Mapping[str, Any]) -> int:
+        return max(len(split_racks(BROKER_RACK, given)), super().count_needed_nodes(given))
+
+    def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
+        return {"rack": racks} if (racks := list_racks(config)) else {}
 
     def get_workload_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         return REAL_WORKLOAD_DEFAULTS if has_extended_defaults(given) else {}
@@ -78,6 +85,7 @@ class KafkaSystem(System):
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         check_versions("aiokafka", "kio")
         validate_request_types(config)
+        validate_zones(topology, config)
         brokers = len(topology.with_role("broker"))
         factor = config["replication.factor"]
         min_isr = config["min.insync.replicas"]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ...harness.api.settings import Ignored, Scope, Setting, Value
+from ...harness.api.settings import Ignored, Scope, Setting, Value, ignored_unless
 from ..clients.kafka.settings import CLIENT_SETTINGS
 
 topic, broker = Scope("topic"), Scope("broker")
@@ -196,6 +196,18 @@ GROUP_MAX_SIZE = broker(
     "Maximum number of members in a group (`group.protocol=consumer`).",
     minimum=1,
 )
+AUTO_REBALANCE = broker(
+    "auto.leader.rebalance.enable",
+    False,
+    "Whether the controller returns each partition to its preferred leader, once that is in sync.",
+)
+IMBALANCE_CHECK_INTERVAL = broker(
+    "leader.imbalance.check.interval.seconds",
+    300,
+    "How often the controller looks for partitions to return to their preferred leaders.",
+    minimum=1,
+    ignored=(ignored_unless(AUTO_REBALANCE.name, True),),
+)
 BROKER: tuple[Setting, ...] = (
     REPLICATION_FACTOR,
     topic(
@@ -307,6 +319,8 @@ BROKER: tuple[Setting, ...] = (
     AUTO_CREATE_TOPICS,
     BROKER_HEARTBEAT_INTERVAL,
     BROKER_SESSION_TIMEOUT,
+    AUTO_REBALANCE,
+    IMBALANCE_CHECK_INTERVAL,
     QUORUM_ELECTION_TIMEOUT,
     QUORUM_FETCH_TIMEOUT,
     QUORUM_APPEND_ENTRIES,

@@ -50,10 +50,12 @@ from .releases import SETTINGS as RELEASE_SETTINGS
 from .settings import SETTINGS
 from .timeouts import RANDOM_PHASE, REAL_TIMING
 from .timeouts import SETTINGS as TIMEOUT_SETTINGS
+from .zones import CONTROLLERS as CONTROLLER_COUNT
+from .zones import SETTINGS as ZONE_SETTINGS
+from .zones import describe_controllers, list_broker_racks, place_controllers
 
 BROKER_PORT = 9092
 CONTROLLER_PORT = 9093
-CONTROLLERS = 3
 FIRST_CONTROLLER_ID = 101
 POLL_S = 0.2
 
@@ -72,6 +74,8 @@ class BrokerSystem(KafkaSystem):
         LATE_REQUEST,
         LATE_SENDER,
         *SETTINGS,
+        *ZONE_SETTINGS,
+        CONTROLLER_COUNT,
     )
     playground: Mapping[str, Value] = {"auto.create.topics.enable": True}
     catalogue: Sequence[Entry] = CATALOGUE
@@ -118,7 +122,7 @@ class BrokerSystem(KafkaSystem):
         return super().client(capability, cluster, host, config)
 
     def describe_model(self, config: Mapping[str, Any]) -> str:
-        return describe_model(config)
+        return "; ".join(filter(None, (describe_model(config), describe_controllers(config))))
 
     def find_flaw_evidence(
         self,
@@ -144,11 +148,19 @@ class BrokerSystem(KafkaSystem):
         return codec.kinds.union(REQUESTS.values(), RESPONSES.values())
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
-        """Return `count` brokers and three controllers."""
-        brokers = (NodeInfo(f"b{i}", "broker", i, BROKER_PORT) for i in range(1, count + 1))
+        """Return `count` brokers, and the controllers."""
+        racks = enumerate(list_broker_racks(config, count), 1)
+        brokers = (NodeInfo(f"b{i}", "broker", i, BROKER_PORT, rack=rack) for i, rack in racks)
         controllers = (
-            NodeInfo(f"c{i}", "controller", FIRST_CONTROLLER_ID + i - 1, CONTROLLER_PORT)
-            for i in range(1, CONTROLLERS + 1)
+            NodeInfo(
+                f"c{i + 1}",
+                "controller",
+                FIRST_CONTROLLER_ID + i,
+                CONTROLLER_PORT,
+                rack=rack,
+                machine=machine,
+            )
+            for i, (rack, machine) in enumerate(place_controllers(config, CONTROLLER_COUNT.read(config)))
         )
         return (*brokers, *controllers)
 

@@ -13,14 +13,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ...harness.api.sites import Location
 from .settings import get_quorum_size
 
 _NAME = r"[^\s,=/]+"
-
-
-class Location(NamedTuple):
-    datacenter: str
-    rack: str
 
 
 DEFAULT_LOCATION = Location("dc1", "rack1")

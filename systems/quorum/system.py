@@ -18,6 +18,7 @@ from ...harness.api.node import NodeEvent, NodeProgram
 from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.probes import choose_probe_keys
 from ...harness.api.settings import Setting, Value
+from ...harness.api.sites import Location
 from ...harness.api.standard_failures import StandardFailure
 from ...harness.api.system import Change, ClusterView, System
 from ...harness.api.topology import NodeInfo, Topology
@@ -27,7 +28,7 @@ from .catalogue import CATALOGUE, HAZARDS
 from .expiries import list_expiries
 from .guarantee import describe_guarantee, describe_model
 from .permitted_anomalies import list_permitted_anomalies
-from .replication import Replication
+from .replication import DEFAULT_LOCATION, Replication, parse_locations
 from .ring import Ring, get_range_of_key
 from .settings import PROFILES, REAL_DEFAULTS, SETTINGS
 from .situations import REACHED_BY, REACHED_WITH, SITUATIONS, count_situations
@@ -120,7 +121,14 @@ class QuorumSystem(System):
         return known
 
     def nodes(self, count: int, config: Mapping[str, Any]) -> tuple[NodeInfo, ...]:
-        return tuple(NodeInfo(f"n{i}", "store", i, PORT) for i in range(1, count + 1))
+        located: Mapping[str, Location] = {}
+        with contextlib.suppress(ValueError):  # `validate` explains malformed locations.
+            located = parse_locations(str(config.get("ring.locations", "")))
+        default = DEFAULT_LOCATION if located else Location("", "")
+        return tuple(
+            NodeInfo(f"n{i}", "store", i, PORT, **located.get(f"n{i}", default)._asdict())
+            for i in range(1, count + 1)
+        )
 
     def validate(self, topology: Topology, config: Mapping[str, Any]) -> None:
         validate_settings(topology, config)

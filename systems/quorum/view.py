@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from ...harness.api.node import NodeEvent
+from ...harness.api.sites import Location
 from ...harness.api.topology import Topology
-from .replication import Location, Replication
+from .replication import Replication
 from .ring import VNODES, Ring, get_range_of_key
 
 
@@ -73,11 +74,4 @@ class QuorumView:
                 return tuple(name for name in replicas if name != self._get_raft_leader_for_key(argument))
             case "outside":
                 return tuple(name for name in self._ring.nodes if name not in replicas)
-            case "datacenter" | "rack":
-                return tuple(name for name in self._ring.nodes if self._is_in(name, function, argument))
         raise KeyError(function)
-
-    def _is_in(self, node: str, site: str, name: str) -> bool:
-        """Return True if the node is at that site. A rack is `dc1/a`, or `a` for every data center."""
-        datacenter, rack = self._replication.locate(node)
-        return name in ((datacenter,) if site == "datacenter" else (rack, f"{datacenter}/{rack}"))

@@ -46,6 +46,7 @@ class Clock(FaultKind):
         Parameter("period_ms", 100.0, "For `strobe` and `sawtooth`: time between clock steps.", minimum=1),
     )
     aimed_at = "machines"
+    hits_machine = True
     ends = "the clock{plural} of {who} {is} reset"
 
     def get_start_template(self, params: Mapping[str, Any]) -> str:

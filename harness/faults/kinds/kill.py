@@ -9,6 +9,7 @@ from typing import Any
 from ...api.active_fault import ActiveFault, combine_fault_effect_evidence
 from ...api.cluster import Evidence
 from ...api.fault_kind import STEP, WAIT, FaultKind, Parameter, TargetState, TargetType, fault_kinds
+from ...api.sites import list_machine
 from ...api.topology import Link
 
 
@@ -18,6 +19,7 @@ class Kill(FaultKind):
     undo = "restart"
     parameters: tuple[Parameter, ...] = (STEP, WAIT)
     aimed_at: TargetType = "processes"
+    hits_machine = True
     leaves: TargetState = "stopped"
     state = "down"
     begins = "{who} {is} killed"
@@ -125,6 +127,7 @@ class Wipe(Kill):
     description = "kill the node and erase its disk, then restart it"
     parameters = ()
     aimed_at = "nodes"
+    hits_machine = False
     forgets = True
     begins = "{who} lose{s} all data on disk"
     label = "{who} down (disk wiped)"
@@ -156,6 +159,7 @@ class CrashAt(Kill):
     )
     needs_our_node = True
     aimed_at = "nodes"
+    hits_machine = False
     only_arms = True
     leaves = "running"
     begins = befell = ends = state = ""
@@ -186,9 +190,10 @@ class CrashAt(Kill):
         if fault.over or fault.kind is not self:
             return
         self._remove_protocol_step_triggers(fault)
-        fault.trigger_as(fault_kinds()["kill"], (node,))
-        fault.site.faults_affecting("down", node)[fault.position] = None
-        _run_coroutine_eagerly(fault.cluster.kill(node), loop)
+        fault.trigger_as(fault_kinds()["kill"], list_machine(fault.cluster.topology, node))
+        for target in fault.targets:
+            fault.site.faults_affecting("down", target)[fault.position] = None
+            _run_coroutine_eagerly(fault.cluster.kill(target), loop)
 
 
 async def _mark_down(fault: ActiveFault, node: str) -> bool:

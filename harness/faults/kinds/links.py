@@ -21,6 +21,7 @@ class _LinkDegradation(FaultKind):
 
     claim = "quality"
     aimed_at = "links"
+    hits_machine = True
 
     async def apply(self, fault: ActiveFault, place: Place, wanted: Sequence[LinkQuality]) -> Evidence:
         limits = [asked.bandwidth_kbps for asked in wanted if asked.bandwidth_kbps]

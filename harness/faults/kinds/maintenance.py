@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from ...api.active_fault import ActiveFault, combine_fault_effect_evidence
 from ...api.cluster import Evidence
 from ...api.errors import UserError
 from ...api.fault_kind import FaultKind, Parameter
+from ...api.sites import list_machine
 from ...api.system import System
 from ...deadlines import await_with_timeout
 from .kill import Stop
@@ -40,23 +41,24 @@ class RollingRestart(FaultKind):
         return True
 
     async def begin(self, fault: ActiveFault) -> Evidence:
-        nodes = fault.targets
+        machines = dict.fromkeys(list_machine(fault.cluster.topology, node) for node in fault.targets)
         fault.targets = ()
         restarted: list[Evidence] = []
-        for node in nodes:
-            restarted.append(await self._restart_one_node(fault, node))
+        for nodes in machines:
+            restarted.append(await self._restart_machine(fault, nodes))
             # Continuing while the cluster is unhealthy would take down the remaining nodes.
             if fault.site.healing or not restarted[-1].verified:
                 break
         return combine_fault_effect_evidence(restarted)
 
-    async def _restart_one_node(self, fault: ActiveFault, node: str) -> Evidence:
-        stopped = await _run_restart_step(fault, STOP.name, node, STOP.inject_at(fault, node, None))
+    async def _restart_machine(self, fault: ActiveFault, nodes: Sequence[str]) -> Evidence:
+        stopped = await _run_restart_step(fault, STOP.name, nodes, _stop)
         await asyncio.sleep(fault.params["away_ms"] / 1000)
-        self.reconfigure_stopped_node(fault, node)
-        started = await _run_restart_step(fault, STOP.undo, node, _restart_and_wait(fault, node))
+        for node in nodes:
+            self.reconfigure_stopped_node(fault, node)
+        started = await _run_restart_step(fault, STOP.undo, nodes, _restart_and_wait)
         return combine_fault_effect_evidence(
-            [stopped, started, await _wait_until_cluster_is_healthy(fault, node)]
+            [stopped, started, await _wait_until_cluster_is_healthy(fault, nodes[0])]
         )
 
     def reconfigure_stopped_node(self, fault: ActiveFault, node: str) -> None:
@@ -94,7 +96,12 @@ class Upgrade(RollingRestart):
         fault.cluster.configure(node, {jars.setting.name: fault.params["to"] or jars.version})
 
 
-async def _run_restart_step(fault: ActiveFault, f: str, node: str, doing: Awaitable[Evidence]) -> Evidence:
+async def _run_restart_step(
+    fault: ActiveFault,
+    f: str,
+    nodes: Sequence[str],
+    step: Callable[[ActiveFault, Sequence[str]], Awaitable[Evidence]],
+) -> Evidence:
     """Await one step of a rolling restart, such as stopping a node, and record the step in the history as
     an `invoke` and an `ok` event.
     """
@@ -105,17 +112,21 @@ async def _run_restart_step(fault: ActiveFault, f: str, node: str, doing: Awaita
         "duration_ms": None,
     }
     fault.site.record("invoke", f, what)
-    done = await doing
-    fault.site.record("ok", f, what | {"targets": [node], "verified": done.verified, "detail": done.detail})
+    done = await step(fault, nodes)
+    fault.site.record("ok", f, what | {"targets": [*nodes], "verified": done.verified, "detail": done.detail})
     return done
 
 
-async def _restart_and_wait(fault: ActiveFault, node: str) -> Evidence:
-    """Restart the node and wait until it is listening."""
-    begun = await STOP.undo_at(fault, node)
+async def _stop(fault: ActiveFault, nodes: Sequence[str]) -> Evidence:
+    return combine_fault_effect_evidence([await STOP.inject_at(fault, node, None) for node in nodes])
+
+
+async def _restart_and_wait(fault: ActiveFault, nodes: Sequence[str]) -> Evidence:
+    """Restart the nodes and wait until they are listening."""
+    begun = [await STOP.undo_at(fault, node) for node in nodes]
     starting = fault.starting
     fault.starting = []
-    return combine_fault_effect_evidence([begun, *await asyncio.gather(*starting)])
+    return combine_fault_effect_evidence([*begun, *await asyncio.gather(*starting)])
 
 
 async def _wait_until_cluster_is_healthy(fault: ActiveFault, node: str) -> Evidence:

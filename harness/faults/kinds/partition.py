@@ -12,6 +12,7 @@ from ...api.active_fault import ActiveFault, Place
 from ...api.cluster import Evidence
 from ...api.fault_kind import DIRECTION, STEP, TO, WAIT, FaultKind, Parameter
 from ...api.schedule import BEFORE_CRASH
+from ...api.sites import extend_to_machines
 from ...api.text.formatting import describe_node_selector
 from ...api.topology import Link, Topology, get_network_links_between_hosts
 
@@ -76,6 +77,7 @@ class Partition(FaultKind):
         ),
     )
     aimed_at = "links"
+    hits_machine = True
     leaves = "unreachable"
     state = "cut off"
     befell = "{who} {was} cut off{from_whom}"
@@ -120,7 +122,7 @@ class Partition(FaultKind):
             return super().select_links(fault)
         topology = fault.site.topology
         if among := fault.params["among"]:
-            parties = fault.nodes(among)
+            parties = extend_to_machines(topology, fault.nodes(among))
             nodes = [msgspec.structs.replace(n, role="") for n in topology.nodes if n.name in parties]
             clients = [name for name in topology.clients if name in parties]
             services = [each for each in topology.services if each.name in parties]
@@ -191,7 +193,8 @@ def get_links_cut_by_partition(
     are ignored. To the nodes, a proxy is a client host.
     """
     shape = params.get("shape", "isolate")
-    nodes = [node.name for node in topology.founders if node.name not in topology.client_names]
+    # The shapes consist of machines. The injector adds the links of the nodes that share one.
+    nodes = [n.name for n in topology.founders if n.name not in topology.client_names and not n.machine]
     clients = (*topology.proxies, *topology.client_names)
     links: list[Link] = []
 

@@ -15,6 +15,7 @@ class Pause(FaultKind):
     undo = "resume"
     parameters = (STEP, WAIT)
     aimed_at = "processes"
+    hits_machine = True
     leaves = "stalled"
     state = "paused"
     begins = "{who} {is} paused"

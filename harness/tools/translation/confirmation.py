@@ -34,7 +34,7 @@ from .settings import (
 )
 from .trace import Strike, Trace, read_trace
 
-_ROLE = re.compile(r"[\w-]*(leader|coordinator)\([^()]+\)")
+_ROLE = re.compile(r"[\w-]*(leader|coordinator)\([^()]+\)|controller")
 _STARTED = Condition("started", timeout_ms=PATIENCE_MS["ready.timeout.ms"], otherwise="continue")
 _SETTLED = replace(_STARTED, condition="settled", delay_ms=1)
 """The delay lets the previous step begin, so that the conditions after this one can see its restarts."""

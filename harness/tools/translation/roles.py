@@ -80,6 +80,8 @@ class _Namer:
         }
         self._standbys = ""
         """The selector of the dedicated controllers that are not active."""
+        self._has_places = any(node.rack or node.machine for node in self._topology.nodes)
+        """True if a controller's name says where it is, which a role would not preserve."""
         for node in self._view.select("controller", ""):
             self._standbys = f"{self._topology.get_node(node).role}s-controller"
         matches = {selector: self._resolve(selector) for selector in self._list_selectors(log)}
@@ -103,7 +105,8 @@ class _Namer:
     def _list_selectors(self, log: str | None) -> Iterator[str]:
         roles = [f"{role}s" for role in list_node_roles(self._topology)]
         yield from (*roles, "clients")
-        if self._standbys:
+        yield from (f"rack({name})" for name in self._topology.subjects.get("rack", ()))
+        if self._standbys and not self._has_places:
             yield from ("controller", self._standbys)
         if log is not None:
             yield from (f"{function}({log})" for function in ("replicas", "leader", "followers", "successor"))
@@ -113,7 +116,7 @@ class _Namer:
 
     def _name_host(self, host: str) -> str:
         # Which controller wins the first election is a matter of chance, so their names mean nothing.
-        if not self._standbys or host not in self._resolve(self._standbys):
+        if not self._standbys or host not in self._resolve(self._standbys) or self._has_places:
             return host
         if self._previous == (host,):
             return "previous"

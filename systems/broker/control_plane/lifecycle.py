@@ -185,7 +185,7 @@ class Lifecycle:
                 }
             ],
             features=[],
-            rack=None,
+            rack=self.env.topology.get_node(self.env.name).rack or None,
             previous_broker_epoch=self._clean_epoch,
         )
         while True:

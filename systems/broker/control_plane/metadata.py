@@ -33,6 +33,7 @@ class BrokerState(msgspec.Struct, frozen=True):
     fenced: bool
     incarnation: bytes = b""
     fenced_at: int = -1
+    rack: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class PartitionState(msgspec.Struct, frozen=True):
@@ -133,6 +134,7 @@ class RegisterBroker(msgspec.Struct, frozen=True, tag="register"):
     incarnation: bytes
     clean: bool
     fenced: bool = True
+    rack: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class FenceBroker(msgspec.Struct, frozen=True, tag="fence"):
@@ -265,6 +267,7 @@ def apply_metadata_record(image: MetadataImage, record: Record, offset: int) -> 
                     fenced=record.fenced,
                     incarnation=record.incarnation,
                     fenced_at=offset,
+                    rack=record.rack,
                 ),
             )
         case FenceBroker():

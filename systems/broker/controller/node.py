@@ -43,6 +43,7 @@ from .alter_partition import AlterPartition
 from .client_quotas import ClientQuotas
 from .elections import ElectionRules
 from .heartbeats import Heartbeats
+from .leader_balance import LeaderBalance
 from .metadata_log import MetadataLog
 from .producer_ids import ProducerIds
 from .reassignments import Reassignments
@@ -78,6 +79,7 @@ class Controller:
         self._registration = Registration(self.log, rules, self._heartbeats)
         self._alter_partition = AlterPartition(self.log, rules)
         self._recovery = Recovery(self.log, rules)
+        self._leader_balance = LeaderBalance(self.log)
         self._topics = Topics(self.log)
         self._topic_changes = TopicChanges(self.log)
         self._client_quotas = ClientQuotas(self.log)
@@ -156,6 +158,7 @@ class Controller:
         if self._listener is not None:
             self._listener.close()
         self.log.raft.stop()
+        self._leader_balance.stop()
         self._heartbeats.stop_tracking_broker_sessions()
         for link in self._links.values():
             link.close()
@@ -174,10 +177,12 @@ class Controller:
 
     def _become_active(self) -> None:
         self._heartbeats.start_tracking_broker_sessions()
+        self._leader_balance.start()
         self._append_missing_features()
 
     def _become_standby(self) -> None:
         self._heartbeats.stop_tracking_broker_sessions()
+        self._leader_balance.stop()
         self._recovery.discard_replica_log_reports()
 
     def _append_missing_features(self) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 from kio.schema.errors import ErrorCode
+from msgspec import UNSET
 
 from ....harness.api.anomalies import Cause
 from ....harness.api.events import RuleBroken
@@ -63,6 +64,7 @@ class Registration:
                 incarnation=incarnation,
                 clean=clean,
                 fenced=fenced,
+                rack=request.rack or UNSET,
             )
         )
         appended = self._log.append(records)

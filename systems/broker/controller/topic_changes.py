@@ -141,7 +141,7 @@ class TopicChanges:
         state = image.get_partition(name, index)
         if state is None:
             raise KafkaError(ErrorCode.unknown_topic_or_partition, f"{name}/{index}")
-        elected = _elect_preferred_leader(image, state) if preferred else _elect_unclean_leader(image, state)
+        elected = elect_preferred_leader(image, state) if preferred else _elect_unclean_leader(image, state)
         reason = "preferred" if preferred else "unclean-elected"
         await self._log.wait_for_commit(self._log.append([PartitionChange(name, index, elected, reason)]))
 
@@ -196,7 +196,7 @@ def _list_requested_partitions(image: MetadataImage, wanted: Any) -> list[tuple[
     return [(name, index) for name, topic in image.topics.items() for index in range(len(topic.partitions))]
 
 
-def _elect_preferred_leader(image: MetadataImage, state: PartitionState) -> PartitionState:
+def elect_preferred_leader(image: MetadataImage, state: PartitionState) -> PartitionState:
     first = state.replicas[0]
     if state.leader == first:
         raise KafkaError(ErrorCode.election_not_needed, f"broker {first} leads already")

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import uuid
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kio.schema.errors import ErrorCode
 
 from ....harness.api.probes import PROBE_TOPIC
+from ...clients.kafka.placement import place_partition
 from ...clients.kafka.wire import messages
 from ..control_plane.metadata import MetadataImage, PartitionChange, PartitionState, Record, Topic, TopicState
 from ..control_plane.topic_config import check_topic_config, is_legal_topic_name
@@ -69,9 +70,7 @@ class Topics:
             factor = int(REPLICATION_FACTOR.read(config))
         if count <= 0:
             raise KafkaError(ErrorCode.invalid_partitions, f"{count} partitions")
-        return _build_initial_partition_states(
-            image, assign_replicas(_list_broker_ids(image), count, factor, _count_partitions(image))
-        )
+        return _build_initial_partition_states(image, _place_partitions(image, count, factor))
 
     async def _require_committed_topic(self, name: str) -> None:
         """Raise `NOT_CONTROLLER` if the topic's creation is not committed yet, so that clients never see
@@ -117,9 +116,7 @@ class Topics:
                     ErrorCode.invalid_replica_assignment, f"'{wanted.name}' has {factor} replicas"
                 )
         else:
-            replicas = assign_replicas(
-                _list_broker_ids(image), more, len(topic.partitions[0].replicas), _count_partitions(image)
-            )
+            replicas = _place_partitions(image, more, len(topic.partitions[0].replicas))
         partitions = _build_initial_partition_states(image, replicas)
         if not validate_only:
             await self._log.wait_for_commit(
@@ -132,25 +129,24 @@ def _count_partitions(image: MetadataImage) -> int:
     return sum(len(topic.partitions) for name, topic in image.topics.items() if name != PROBE_TOPIC)
 
 
-def assign_replicas(brokers: Sequence[int], count: int, factor: int, already: int) -> list[tuple[int, ...]]:
-    """Choose the brokers that host each of `count` new partitions, and return one list of broker ids per
-    partition.
+def _place_partitions(image: MetadataImage, count: int, factor: int) -> list[tuple[int, ...]]:
+    racks = {broker.id: broker.rack or "" for broker in image.brokers.values()}
+    return assign_replicas(sorted(racks), count, factor, _count_partitions(image), racks)
 
-    First replicas are assigned round-robin, starting at position `already`, to balance the leaders. Each
-    further round shifts the followers, so that a failed leader's partitions move to different brokers. Raises
-    `INVALID_REPLICATION_FACTOR`.
+
+def assign_replicas(
+    brokers: Sequence[int], count: int, factor: int, already: int, racks: Mapping[int, str] = {}
+) -> list[tuple[int, ...]]:
+    """Return the brokers of each of `count` new partitions, in a cluster that has `already` others.
+
+    Raises `INVALID_REPLICATION_FACTOR`.
     """
-    size = len(brokers)
-    if not 0 < factor <= size:
+    if not 0 < factor <= len(brokers):
         raise KafkaError(
-            ErrorCode.invalid_replication_factor, f"replication factor {factor} with {size} brokers"
+            ErrorCode.invalid_replication_factor, f"replication factor {factor} with {len(brokers)} brokers"
         )
-    placed = []
-    for number in range(already, already + count):
-        first, shift = number % size, number // size
-        followers = [(first + 1 + (shift + k) % (size - 1)) % size for k in range(factor - 1)]
-        placed.append(tuple(brokers[i] for i in (first, *followers)))
-    return placed
+    located = {broker: racks.get(broker, "") for broker in brokers}
+    return [place_partition(located, number, factor) for number in range(already, already + count)]
 
 
 def _build_initial_partition_states(
@@ -175,10 +171,6 @@ def _build_initial_partition_state(image: MetadataImage, replicas: tuple[int, ..
 
 def _partition_records(topic: str, first: int, partitions: Sequence[PartitionState]) -> list[Record]:
     return [PartitionChange(topic, first + i, state, "created") for i, state in enumerate(partitions)]
-
-
-def _list_broker_ids(image: MetadataImage) -> list[int]:
-    return sorted(image.brokers)
 
 
 def _build_create_topic_result(

@@ -7,36 +7,22 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from kio.schema.errors import ErrorCode
 
-from ....harness.api.anomalies import Cause
 from ...clients.kafka.wire.file_records import Records
 from ..interfaces import KafkaError
 from ..log.leader_epochs import UNKNOWN_EPOCH, EpochEnd
 from ..observation.events import FlawActed
+from .consumer_reads import FetchResult as FetchResult
+from .consumer_reads import build_result, check_offset_in_range, find_visible_end, read_for_consumer
 from .in_sync import InSync
 from .isr import FollowerProgress
-from .producer_state import AbortedTransaction
 
 _UNFENCED = frozenset({"fetch-not-epoch-fenced", "kip320-first-try"})
 """Injected bugs that skip the check of a fetcher's leader epoch. `kip320-first-try` still checks for log
 divergence.
 """
-
-
-class FetchResult(NamedTuple):
-    """The result of a fetch. If the fetcher's log is not a prefix of the leader's, `diverging` is set
-    instead of records.
-    """
-
-    records: Records
-    high_watermark: int
-    last_stable_offset: int
-    log_start_offset: int
-    diverging: EpochEnd | None = None
-    aborted: list[AbortedTransaction] | None = None
 
 
 class Fetching(InSync):
@@ -116,7 +102,7 @@ class Fetching(InSync):
         if diverging is not None:
             high_watermark = self._partition.high_watermark
             return FetchResult(b"", high_watermark, high_watermark, self._log.start_offset, diverging)
-        self._check_offset_in_range(fetch_offset)
+        check_offset_in_range(self._partition, fetch_offset)
         end = self._log.end_offset
         moved = progress.end_offset != fetch_offset
         progress.record_follower_fetch(fetch_offset, broker_epoch, end, self._now())
@@ -177,14 +163,7 @@ class Fetching(InSync):
         return progress if follower in self.isr.committed else None
 
     def visible_end_offset(self, *, read_committed: bool) -> int:
-        """Return the offset up to which a consumer may read: the high watermark, or the last stable offset
-        for read_committed.
-        """
-        if "read-above-hw" in self._bugs:
-            return self._log.end_offset
-        if read_committed:
-            return self._log.producers.compute_last_stable_offset(self._partition.high_watermark)
-        return self._partition.high_watermark
+        return find_visible_end(self._partition, read_committed=read_committed)
 
     def fetch_for_consumer(
         self, fetch_offset: int, last_fetched_epoch: int, max_bytes: int, *, read_committed: bool
@@ -195,29 +174,8 @@ class Fetching(InSync):
             )
         diverging = self.find_where_follower_log_diverges(fetch_offset, last_fetched_epoch)
         if diverging is not None:
-            return self._build_fetch_result(b"", diverging)
-        self._check_offset_in_range(fetch_offset)
-        end = self.visible_end_offset(read_committed=read_committed)
-        records, found_end = self._log.read_batches_for_fetch_response(fetch_offset, end, max_bytes)
-        if end > self._partition.high_watermark < found_end:
-            self._report_broken_rule(
-                f"serves {self.name} to a consumer up to offset {found_end - 1}, "
-                f"although the high watermark is {self._partition.high_watermark}",
-                Cause.GONE,
-                Cause.UNCOMMITTED,
-            )
-        aborted = None
-        if read_committed:
-            known = self._log.producers.aborted_in_range(fetch_offset, found_end) if records else []
-            aborted = [] if "aborted-index-wrong" in self._bugs else known
-            if len(aborted) < len(known):
-                self._report_broken_rule(
-                    f"serves {self.name} from offset {fetch_offset} to {found_end - 1} to a "
-                    "read_committed consumer without listing the aborted transaction that starts at "
-                    f"offset {known[0].first_offset}",
-                    Cause.UNCOMMITTED,
-                )
-        return self._build_fetch_result(records, None, aborted)
+            return build_result(self._partition, diverging=diverging)
+        return read_for_consumer(self._partition, fetch_offset, max_bytes, read_committed=read_committed)
 
     def wake_fetch_when_records_appended(self, future: asyncio.Future[None]) -> None:
         self._partition.appended.add(future)
@@ -228,29 +186,6 @@ class Fetching(InSync):
     def unregister_waiting_fetch(self, future: asyncio.Future[None]) -> None:
         self._partition.appended.discard(future)
         self._partition.visible.discard(future)
-
-    def _check_offset_in_range(self, fetch_offset: int) -> None:
-        if not self._log.start_offset <= fetch_offset <= self._log.end_offset:
-            raise KafkaError(
-                ErrorCode.offset_out_of_range,
-                f"{fetch_offset} not in {self._log.start_offset}..{self._log.end_offset}",
-            )
-
-    def _build_fetch_result(
-        self,
-        records: Records,
-        diverging: EpochEnd | None = None,
-        aborted: list[AbortedTransaction] | None = None,
-    ) -> FetchResult:
-        high_watermark = self._partition.high_watermark
-        return FetchResult(
-            records,
-            high_watermark,
-            self._log.producers.compute_last_stable_offset(high_watermark),
-            self._log.start_offset,
-            diverging,
-            aborted,
-        )
 
     # ── offsets ──────────────────────────────────────────────────────────────────────────────────────
 

@@ -111,6 +111,8 @@ class Follower:
         high_watermark = leader_high_watermark if leader_high_watermark < end else end
         if high_watermark > self.partition.high_watermark:
             self.partition.high_watermark = high_watermark
+            # Otherwise a consumer of this follower would get its records only after fetch.max.wait.ms.
+            self.partition.visible.wake_waiting_fetches()
             if self.partition.waiting_for_offsets is not None:
                 self.partition.waiting_for_offsets.notify_offset_reached(high_watermark)
         if leader_log_start > self._log.start_offset:

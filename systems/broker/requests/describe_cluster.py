@@ -53,7 +53,9 @@ class DescribeService(Service):
             # Clients reach controllers through any broker: as in KRaft, a broker is reported as the
             # controller.
             controller_id=self._broker.env.id,
-            brokers=[{"broker_id": b.id, "host": b.host, "port": b.port} for b in live],
+            brokers=[
+                {"broker_id": b.id, "host": b.host, "port": b.port, "rack": b.rack or None} for b in live
+            ],
         )
 
     async def on_describe_producers(self, context: RequestContext, request: Any) -> Any:

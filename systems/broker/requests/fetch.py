@@ -1,6 +1,6 @@
 """Handler for Fetch, which followers use to replicate and consumers use to read.
 
-See docs/developers/rules.md, replication 4 and 6, and transactions 6.
+See docs/developers/rules.md, replication 4, 6 and 9, and transactions 6.
 """
 
 from __future__ import annotations
@@ -20,17 +20,21 @@ from ..interfaces import Broker, Handler, KafkaError, RequestContext, Service
 from ..observation.fetch_reports import FetchReports
 from ..protocol.server import Throttled
 from ..quotas.throttling import Quotas
+from ..replication.consumer_reads import NO_REPLICA, FetchResult, build_result
 from ..replication.fetch_decoding import FETCH, FollowerFetch, PartitionFetch
-from ..replication.fetching import FetchResult
+from ..replication.follower_reads import choose_read_replica, read_from_follower
 from ..replication.leader import Leader
+from ..replication.partition import Partition
 from ..replication.replicas import ReplicaManager
+from ..zones import RACK_AWARE, REPLICA_SELECTOR
 from . import fetch_encoding
 from .fetch_encoding import TOPIC_IDS_VERSION
 from .fetch_sessions import FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION, FetchSessions
-from .session_fetches import SessionFetches, get_local_leader_for_partition
+from .session_fetches import SessionFetches, name_partition
 
 VERSIONS = range(4, 18)
 READ_COMMITTED = 1
+RACK_VERSION = 11
 _NO_ERROR = ErrorCode.none.value
 _NO_SESSION_KNOWN = ErrorCode.fetch_session_id_not_found.value
 _NO_TOPIC_ID = bytes(16)
@@ -43,10 +47,12 @@ class _Fetcher(msgspec.Struct, frozen=True):
     broker_epoch: int
     read_committed: bool
     is_follower: bool
+    rack: str | None = None
+    """The consumer's rack, which may be empty. None unless followers may serve this fetch."""
 
 
-_Result = tuple[PartitionFetch, FetchResult | None, int, Leader | None]
-"""(partition, result, error code, leader). The result and the leader are None after an error."""
+_Result = tuple[PartitionFetch, FetchResult | None, int, Partition | None]
+"""(request, result, error code, replica). The result and the replica are None after an error."""
 
 
 class Fetch(Service):
@@ -59,6 +65,7 @@ class Fetch(Service):
         self._replicas = replicas
         self._quotas = quotas
         self._reports = FetchReports(broker.env)
+        self._is_rack_aware = REPLICA_SELECTOR.read(broker.env.config) == RACK_AWARE
         self.of_sessions = SessionFetches(replicas, FetchSessions(broker.env.random))
 
     def get_handlers(self) -> Mapping[int, tuple[range, Handler]]:
@@ -69,6 +76,8 @@ class Fetch(Service):
         if type(request) is FollowerFetch:
             return await self._fetch_in_session(version, request)
         fetcher = _identify_fetch_sender(version, request)
+        if self._is_rack_aware and version >= RACK_VERSION and not fetcher.is_follower:
+            fetcher = msgspec.structs.replace(fetcher, rack=request.rack_id or "")
         wanted = _parse_requested_partitions(version, request)
         if version >= 7 and request.session_epoch != FINAL_EPOCH:
             if fetcher.is_follower:
@@ -99,11 +108,11 @@ class Fetch(Service):
         return Throttled(answer, throttle_ms)
 
     def _report_results(self, context: RequestContext, results: list[_Result], fetcher: _Fetcher) -> None:
-        for wanted, fetched, _, leader in results:
-            if fetched is not None and leader is not None and fetched.diverging is None:
+        for wanted, fetched, _, replica in results:
+            if fetched is not None and replica is not None and not _redirects(fetched):
                 self._reports.report(
                     context,
-                    leader.name,
+                    replica.name,
                     wanted.fetch_offset,
                     fetched.records,
                     committed=fetcher.read_committed,
@@ -120,7 +129,7 @@ class Fetch(Service):
         """Read all requested partitions. Return the results, the number of bytes read, and whether the
         response must be sent at once.
 
-        `urgent` is True if an error or a divergence requires an immediate response.
+        `urgent` is True if an error, a divergence or a preferred replica requires an immediate response.
         """
         results: list[_Result] = []
         size = 0
@@ -129,48 +138,38 @@ class Fetch(Service):
             # The first partition may exceed the limits by one batch, so that a large one does not block.
             budget = min(one.max_bytes, max_bytes - size)
             try:
-                leader = get_local_leader_for_partition(self._replicas, one.key)
-                fetched = self._read_partition(leader, one, fetcher, budget, may_exceed=size == 0)
+                replica = self._find_replica(one, fetcher)
+                fetched = _read_partition(replica, one, fetcher, budget, may_exceed=size == 0)
             except KafkaError as error:
                 results.append((one, None, error.code.value, None))
                 urgent = True
                 continue
             size += len(fetched.records)
-            urgent = urgent or fetched.diverging is not None
-            results.append((one, fetched, _NO_ERROR, leader))
+            urgent = urgent or _redirects(fetched)
+            results.append((one, fetched, _NO_ERROR, replica))
         return results, size, urgent
 
-    def _read_partition(
-        self, leader: Leader, one: PartitionFetch, fetcher: _Fetcher, budget: int, *, may_exceed: bool
-    ) -> FetchResult:
-        leader.validate_request_leader_epoch(one.current_leader_epoch)
-        if fetcher.is_follower:
-            fetched = leader.fetch_for_follower(
-                fetcher.replica,
-                fetcher.broker_epoch,
-                one.fetch_offset,
-                leader.divergence_epoch(one.current_leader_epoch, one.last_fetched_epoch),
-                budget,
-                one.log_start_offset,
-            )
-        else:
-            fetched = leader.fetch_for_consumer(
-                one.fetch_offset, one.last_fetched_epoch, budget, read_committed=fetcher.read_committed
-            )
-        if len(fetched.records) > budget and not may_exceed:
-            return fetched._replace(records=b"", aborted=None if fetched.aborted is None else [])
-        return fetched
+    def _find_replica(self, one: PartitionFetch, fetcher: _Fetcher) -> Partition:
+        topic, index = name_partition(self._replicas, one.key)
+        if fetcher.rack is None:
+            return self._replicas.get_leader(topic, index).partition
+        return self._replicas.get_local_replica(topic, index)
 
     async def _wait_for_new_data(self, results: list[_Result], fetcher: _Fetcher, deadline: float) -> None:
         """Wait until a partition has a change that is visible to this fetcher, or until the deadline."""
         loop = asyncio.get_running_loop()
         moved: asyncio.Future[None] = loop.create_future()
-        leaders = [leader for _, _, _, leader in results if leader is not None]
+        replicas = [replica for _, _, _, replica in results if replica is not None]
+        leaders = [replica.leader for replica in replicas if replica.leader is not None]
+        followers = [replica for replica in replicas if replica.leader is None]
         for leader in leaders:
             if fetcher.is_follower:
                 leader.wake_fetch_when_records_appended(moved)
             else:
                 leader.wake_when_visible(moved)
+        for follower in followers:
+            follower.visible.add(moved)
+
         timer = loop.call_at(deadline, _complete_future_if_pending, moved)
         try:
             await moved
@@ -178,6 +177,45 @@ class Fetch(Service):
             timer.cancel()
             for leader in leaders:
                 leader.unregister_waiting_fetch(moved)
+            for follower in followers:
+                follower.visible.discard(moved)
+
+
+def _read_partition(
+    replica: Partition, one: PartitionFetch, fetcher: _Fetcher, budget: int, *, may_exceed: bool
+) -> FetchResult:
+    if replica.leader is None:
+        fetched = read_from_follower(
+            replica, one.current_leader_epoch, one.fetch_offset, budget, read_committed=fetcher.read_committed
+        )
+    else:
+        fetched = _read_from_leader(replica.leader, one, fetcher, budget)
+    if len(fetched.records) > budget and not may_exceed:
+        return fetched._replace(records=b"", aborted=None if fetched.aborted is None else [])
+    return fetched
+
+
+def _read_from_leader(leader: Leader, one: PartitionFetch, fetcher: _Fetcher, budget: int) -> FetchResult:
+    leader.validate_request_leader_epoch(one.current_leader_epoch)
+    if fetcher.is_follower:
+        return leader.fetch_for_follower(
+            fetcher.replica,
+            fetcher.broker_epoch,
+            one.fetch_offset,
+            leader.divergence_epoch(one.current_leader_epoch, one.last_fetched_epoch),
+            budget,
+            one.log_start_offset,
+        )
+    if fetcher.rack and (nearby := choose_read_replica(leader, fetcher.rack, one.fetch_offset)) != NO_REPLICA:
+        return build_result(leader.partition, preferred_replica=nearby)
+    return leader.fetch_for_consumer(
+        one.fetch_offset, one.last_fetched_epoch, budget, read_committed=fetcher.read_committed
+    )
+
+
+def _redirects(fetched: FetchResult) -> bool:
+    """Return True if the fetcher must continue at another offset or another replica."""
+    return fetched.diverging is not None or fetched.preferred_replica != NO_REPLICA
 
 
 def _parse_requested_partitions(version: int, request: Any) -> list[PartitionFetch]:

@@ -14,8 +14,8 @@ from ...clients.kafka.wire.fast_encoding import encode_unsigned_varint
 from ...clients.kafka.wire.file_records import Records, StoredRecords
 from ...clients.kafka.wire.frames import Encoded, Streamed
 from ..replication import fetch_decoding
+from ..replication.consumer_reads import NO_REPLICA, FetchResult
 from ..replication.fetch_decoding import FETCH, FOLLOWER_VERSION
-from ..replication.fetching import FetchResult
 from ..replication.follower import FetchPosition
 
 FLEXIBLE_VERSION: Final = 12
@@ -33,7 +33,6 @@ _PARTITION_5: Final = struct.Struct(">ihqqq")
 _RESPONSE_7: Final = struct.Struct(">ihi")
 # tag count 1, tag 0, size 13, epoch, end offset, no tags
 _DIVERGING: Final = struct.Struct(">BBBiqB")
-_NO_PREFERRED_REPLICA: Final = _INT32.pack(-1)
 
 # index, leader epoch, fetch offset, last fetched epoch, log start offset, max bytes, no tags
 _WANTED: Final = struct.Struct(">iiqiqiB")
@@ -82,10 +81,10 @@ def _encode_partition(
     partition, error_code, fetched = answer
     if fetched is None:
         high_watermark = last_stable_offset = log_start_offset = -1
-        aborted, diverging = None, None
+        aborted, diverging, preferred = None, None, NO_REPLICA
         records: Records = b""
     else:
-        records, high_watermark, last_stable_offset, log_start_offset, diverging, aborted = fetched
+        records, high_watermark, last_stable_offset, log_start_offset, diverging, aborted, preferred = fetched
     if version >= 5:
         out += _PARTITION_5.pack(partition, error_code, high_watermark, last_stable_offset, log_start_offset)
     else:
@@ -99,7 +98,7 @@ def _encode_partition(
             if flexible:
                 out += _NO_TAGS
     if version >= 11:
-        out += _NO_PREFERRED_REPLICA
+        out += _INT32.pack(preferred)
     out += _encode_length(len(records), flexible)
     if isinstance(records, StoredRecords):
         stored.append((len(out), records))

@@ -46,7 +46,7 @@ class Metadata(Service):
 
     def _list_unfenced_brokers(self, image: MetadataImage) -> list[dict[str, Any]]:
         return [
-            {"node_id": b.id, "host": b.host, "port": b.port, "rack": None}
+            {"node_id": b.id, "host": b.host, "port": b.port, "rack": b.rack or None}
             for b in sorted(image.brokers.values(), key=lambda b: b.id)
             if not b.fenced
         ]

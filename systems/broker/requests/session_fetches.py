@@ -176,6 +176,10 @@ def get_local_leader_for_partition(replicas: ReplicaManager, key: Key) -> Leader
     """Return this broker's leader state for a partition, whose topic is given by name or by id. Raise
     `KafkaError` if this broker does not lead the partition.
     """
+    return replicas.get_leader(*name_partition(replicas, key))
+
+
+def name_partition(replicas: ReplicaManager, key: Key) -> tuple[str, int]:
     topic, index = key
     if isinstance(topic, bytes):
         # An id's name is looked up at each read: a session may begin before we know the topic.
@@ -183,4 +187,4 @@ def get_local_leader_for_partition(replicas: ReplicaManager, key: Key) -> Leader
         if name is None:
             raise KafkaError(ErrorCode.unknown_topic_id, topic.hex())
         topic = name
-    return replicas.get_leader(topic, index)
+    return topic, index

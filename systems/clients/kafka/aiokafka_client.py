@@ -31,6 +31,7 @@ from ....harness.api.config.log_settings import AWAITS_BROKER, COMPRESSION, RECO
 from ....harness.api.errors import UserError
 from ....harness.api.node import Address
 from ....harness.api.probes import is_probe
+from ....harness.api.sites import CLIENT_RACK
 from . import kip890, open_transactions
 from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
@@ -45,6 +46,7 @@ from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
 from .pipelining import Backoff, DeliveryLimits
+from .placement import place_behind
 from .producer import AiokafkaProducer
 from .rebootstrap import add_rebootstrap
 from .replies import report_impossible_replies
@@ -107,15 +109,18 @@ class AiokafkaLog:
         self._plain = self._config["client"] == AIOKAFKA_PLAIN
         new = self._config["group.protocol"] == CONSUMER_PROTOCOL
         self._assignor: str | None = self._config["group.remote.assignor"] if new else None
+        self._rack: str = self._config[CLIENT_RACK]
         self._limits = random.Random(host) if self._config.get(VARIED_FETCHES.name) else None
 
     @property
     def reference(self) -> AiokafkaLog:
-        """This client with the full fetch limits, so that a skipped record is not mistaken for a lost one."""
-        if self._limits is None:
+        """This client with the full fetch limits and without a rack, so that a record that it skips, or that
+        a follower lacks, is not mistaken for a lost one.
+        """
+        if self._limits is None and not self._rack:
             return self
         reference = copy.copy(self)
-        reference._limits = None
+        reference._limits, reference._rack = None, ""
         return reference
 
     async def create_topic(
@@ -132,12 +137,10 @@ class AiokafkaLog:
             metadata = await client.fetch_all_metadata()
         partitions = (each for name in originals for each in metadata._partitions.get(name, {}).values())
         placed = {tuple(each.replicas) for each in partitions}
-        brokers = sorted(broker.nodeId for broker in metadata.brokers())
+        racks = {broker.nodeId: broker.rack or "" for broker in metadata.brokers()}
         leaders = {replicas[0] for replicas in placed}
         placed |= {
-            tuple((brokers[place:] + brokers[:place])[:replication_factor])
-            for place, broker in enumerate(brokers)
-            if broker not in leaders
+            place_behind(racks, broker, replication_factor) for broker in racks if broker not in leaders
         }
         await self._create_topic(topic, len(placed), replication_factor, {}, sorted(map(list, placed)))
         return len(placed)
@@ -316,6 +319,7 @@ class AiokafkaLog:
     def _build_consumer_options(self, group: str | None, isolation: str | None) -> dict[str, Any]:
         config = self._config
         return self._get_common_client_options() | {
+            **({"client_rack": self._rack} if self._rack else {}),
             "group_id": group,
             "enable_auto_commit": False,
             "isolation_level": isolation or config["isolation.level"],

@@ -386,7 +386,9 @@ class Consumer(AIOKafkaConsumer):
         ).send
         if self.detects_truncation:
             rewinds = self._auto_offset_reset != "none"
-            self._truncation = TruncationDetector(self._client, self._subscription, rewinds=rewinds)
+            self._truncation = TruncationDetector(
+                self._client, self._subscription, rewinds=rewinds, has_rack=bool(self._client_rack)
+            )
             self._client.send = self._truncation.send
         await super().start()
         if self._group_id is not None:

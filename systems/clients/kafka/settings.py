@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from ....harness.api.config.log_settings import AWAITS_BROKER, ISOLATION_LEVEL, TRANSACTION_TIMEOUT
 from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
+from ....harness.api.sites import CLIENT_RACK
 
 producer, consumer = Scope("producer"), Scope("consumer")
 
@@ -311,6 +312,15 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         "how the coordinator assigns partitions under group.protocol=consumer",
         choices=("uniform", "range"),
         ignored=(_NO_MEMBERS, ignored_unless("group.protocol", CONSUMER_PROTOCOL), _DRIVER),
+    ),
+    consumer(
+        CLIENT_RACK,
+        "",
+        "the rack of all clients, from which consumers fetch with replica.selector.class=rack-aware",
+        ignored=(
+            Ignored("without broker.rack", lambda usage: usage.config.get("broker.rack") == ""),
+            _DRIVER,
+        ),
     ),
     consumer(
         "fetch.max.wait.ms", 500, "how long a broker may hold a fetch that has nothing to return", minimum=0

@@ -74,10 +74,11 @@ class _Fetched(NamedTuple):
 class TruncationDetector:
     """Wraps a consumer's `send` method to check each fetch response against the consumer's position."""
 
-    def __init__(self, client: Any, subscriptions: Any, *, rewinds: bool) -> None:
+    def __init__(self, client: Any, subscriptions: Any, *, rewinds: bool, has_rack: bool = False) -> None:
         """Without `rewinds`, a truncation is an OFFSET_OUT_OF_RANGE error (`auto.offset.reset=none`)."""
         self._send = client.send
         self._backoff_s = client._retry_backoff
+        self._find_leader = client.cluster.leader_for_partition if has_rack else None
         self._subscriptions = subscriptions
         self._rewinds = rewinds
         self._fetched: dict[TopicPartition, _Fetched] = {}
@@ -140,6 +141,12 @@ class TruncationDetector:
         """Return the leader's largest epoch up to `epoch` and its end offset, or None if the node cannot
         tell. A deposed leader does not know the epochs of its successors.
         """
+        if self._find_leader is not None:
+            # A follower would reject the request, and the leader would send the consumer back to it.
+            leader = self._find_leader(partition)
+            if leader is None or leader < 0:
+                return None
+            node_id = leader
         try:
             response = await self._send(node_id, OffsetForLeaderEpoch(partition, epoch))
         except kafka.KafkaError:
