@@ -13,6 +13,7 @@ from ...harness.api.sites import CLIENT_RACK
 from ...harness.api.text.formatting import format_count, join_names_as_english_list
 from ...harness.api.topology import Topology
 
+DEFAULT_CONTROLLERS = 3
 MAX_CONTROLLERS = 7
 RACK_AWARE = "rack-aware"
 SELECTOR_CLASSES = {
@@ -33,7 +34,7 @@ CONTROLLER_RACK = Scope("server")(
     "are spread over the racks of `broker.rack`.",
 )
 CONTROLLERS = Scope("server")(
-    "kafka.controllers", 3, "Number of controllers.", minimum=1, maximum=MAX_CONTROLLERS
+    "kafka.controllers", DEFAULT_CONTROLLERS, "Number of controllers.", minimum=1, maximum=MAX_CONTROLLERS
 )
 COLOCATED = Scope("server")(
     "controller.colocated",
