@@ -44,6 +44,7 @@ FETCHED = st.builds(
     log_start_offset=INT64,
     diverging=st.one_of(st.none(), st.builds(EpochEnd, INT32, INT64)),
     aborted=st.one_of(st.none(), st.lists(ABORTED, max_size=2)),
+    preferred_replica=INT32,
 )
 ANSWER = st.one_of(
     st.tuples(INT32, st.just(ErrorCode.none.value), FETCHED),
@@ -66,6 +67,8 @@ def kio_partition(schema: Any, version: int, answer: Answer) -> Any:
         )
     if version >= 5:
         fields["log_start_offset"] = fetched.log_start_offset
+    if version >= 11:
+        fields["preferred_read_replica"] = fetched.preferred_replica
     if version >= 12 and fetched.diverging is not None:
         fields["diverging_epoch"] = schema.EpochEndOffset(
             epoch=fetched.diverging.epoch, end_offset=fetched.diverging.end_offset
