@@ -6,9 +6,9 @@ import msgspec
 import pytest
 
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.diagnosis.symptoms import SECONDARY, drop_symptoms
+from chaos_harness.harness.api.diagnosis.symptoms import SECONDARY, drop_symptoms, drop_symptoms_across
 from chaos_harness.harness.api.history.history import History, read_history
-from chaos_harness.harness.api.results import Anomaly
+from chaos_harness.harness.api.results import Anomaly, Result, Verdict
 from chaos_harness.harness.run.checking.verdict import compute_verdict
 
 HISTORIES = Path(__file__).parent / "histories" / "log"
@@ -90,3 +90,39 @@ def test_a_late_request_does_not_explain_an_acknowledged_commit_of_a_zombie():
     assert drop_symptoms([elsewhere, unfenced]) == (elsewhere, unfenced)
     unacknowledged = msgspec.structs.replace(unfenced, data={SECONDARY: True})
     assert drop_symptoms([elsewhere, unacknowledged]) == (elsewhere,)
+
+
+@pytest.mark.parametrize(("name", "is_kept"), [("lost-write", True), ("consume-lost", False)])
+def test_a_loss_that_is_not_confined_to_a_partition_can_explain_a_coordinator(name, is_kept):
+    commit = msgspec.structs.replace(LOW_END, name="unfenced-commit")
+    assert (commit in drop_symptoms([Anomaly(name=name, summary="", ops=(2,)), commit])) == is_kept
+
+
+def trim(verdict, own, others):
+    """Return the verdict of a checker that had `LOW_END`, and doubts, after a lost write has explained it."""
+    doubt = Result(checker="log", verdict=Verdict.UNKNOWN, reason="not all was read")
+    first = Result(checker="log", verdict=verdict, anomalies=(LOW_END, *own), otherwise=doubt)
+    lost = Anomaly(name="lost-write", summary="", ops=(2,))
+    second = Result(checker="other", verdict=Verdict.INVALID, anomalies=(lost, *others))
+    return drop_symptoms_across([first, second])[0].verdict
+
+
+@pytest.mark.parametrize(("is_allowed", "verdict"), [(False, Verdict.INVALID), (True, Verdict.UNKNOWN)])
+def test_a_checker_stays_invalid_while_it_has_another_violation(is_allowed, verdict):
+    own = Anomaly(name="duplicate", summary="", ops=(3,), allowed=is_allowed)
+    assert trim(Verdict.INVALID, [own], []) is verdict
+
+
+@pytest.mark.parametrize(("is_allowed", "verdict"), [(False, Verdict.VALID), (True, Verdict.UNKNOWN)])
+def test_only_a_violation_of_liveness_explains_why_not_everything_was_read(is_allowed, verdict):
+    stuck = Anomaly(name="lso-stuck", summary="", ops=(3,), allowed=is_allowed)
+    assert trim(Verdict.INVALID, [], [stuck]) is verdict
+
+
+def test_an_inconclusive_checker_stays_inconclusive():
+    assert trim(Verdict.UNKNOWN, [], [Anomaly(name="lso-stuck", summary="", ops=(3,))]) is Verdict.UNKNOWN
+
+
+def test_a_checker_that_names_no_anomaly_stays_invalid():
+    result = Result(checker="of-a-plugin", verdict=Verdict.INVALID)
+    assert drop_symptoms_across([result]) == [result]

@@ -44,3 +44,7 @@ def test_what_was_examined():
     result = Result(checker="exactly-once", verdict=Verdict.VALID, measures={"inputs": 987})
     assert count_examined(result) == (987, "input")
     assert count_examined(Result(checker="exactly-once", verdict=Verdict.VALID)) is None
+
+
+def test_a_total_that_was_not_measured_is_left_out():
+    assert found("log", "lost-write", {}) == ("acknowledged record", UNSET, UNSET)
