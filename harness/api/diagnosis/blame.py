@@ -67,6 +67,7 @@ class _Permits(NamedTuple):
         for limit in self.limits:
             cost = limit.cost if limit.may_explain_names and not is_understood else _drop_names(limit.cost)
             if cost.permits:
+                # A tested limit comes first, or `acks=1` would take the blame for an absence of days.
                 (first if limit.is_tested else last).append(cost)
         return (*first, *self.declared, *last)
 
@@ -90,7 +91,7 @@ def assign_blame_to_anomalies(
     allowed = read_names(context.config, ALLOWED)
     found = [replace(anomaly, allowed=True) if anomaly.name in allowed else anomaly for anomaly in anomalies]
     if not found:
-        return ()
+        return ()  # This only saves loading the plugins.
 
     explanations = _find_explanations(found, proven_at, history, context)
     # A setting that is the only explanation of an anomaly has done harm in this run, so it is the likeliest
@@ -128,6 +129,8 @@ def _find_explanations(
         # The start of the next fault has no effect yet, and marks the end of the period.
         past = History(faults[: starts[fault_count] + 1]) if fault_count < len(starts) else history
         permits = _collect_permits(past, context)
+        # One replica loses nothing by a kill or a cut, so such a loss is the server's. Another tool's history
+        # may not record its faults.
         if context.foreign or _may_have_lost_data(past):
             return permits
         return permits._replace(declared=tuple(cost for cost in permits.declared if not cost.needs_data_loss))
@@ -147,7 +150,8 @@ def _rule_out_lag(
 ) -> list[list[Cost]]:
     """Remove the lag of replicas as an explanation of what they returned in the final reads."""
     if not any(cost.is_lag for costs in explanations for cost in costs):
-        return explanations
+        return explanations  # This only saves a pass over the history.
+    # The replicas have had time to catch up before these reads, so what they still lack is a real loss.
     replica_reads = {op.index for op in history.ops if FINAL_AT in op.extra}
     return [
         [cost for cost in costs if not cost.is_lag or replica_reads.isdisjoint(anomaly.ops)]
@@ -165,6 +169,7 @@ def _may_have_lost_data(history: History) -> bool:
 def _list_explanations(anomaly: Anomaly, costs: tuple[Cost, ...]) -> list[Cost]:
     """Return the costs that permit the anomaly's proven cause, or else any cause that its type can have."""
     accounting = [cost for cost in costs if anomaly.cause in cost.permits]
+    # A record that expired is a `lost-write` too, which `acks=1` would otherwise explain by its type.
     if accounting or anomaly.cause in BLAME_BY_CAUSE:
         return accounting
     signs = list_possible_causes(anomaly) | {anomaly.name}
@@ -232,6 +237,7 @@ def _list_passed_limits(
     for expiry in sorted(timed, key=lambda expiry: expiry.after_ms):
         too_long = [away for away in absences if away.party == expiry.party and away.ms > expiry.after_ms]
         is_tested = any(away.is_extended for away in too_long)
+        # A replica keeps up unless a fault stops it, so a long run alone must not excuse its anomalies.
         if expiry.party == "replica":
             has_passed, has_advanced = bool(too_long), is_tested
         else:
@@ -239,7 +245,8 @@ def _list_passed_limits(
         if not has_passed:
             continue
 
-        # A limit of seconds passes in every run, so it must not excuse an anomaly merely by its name.
+        # A limit of seconds passes in every run, so it must not excuse an anomaly merely by its name. Nor
+        # must the expiry of a group's offsets excuse the duplicates of a workload that has no group.
         yield _Limit(
             Cost(expiry.setting, config[expiry.setting], expiry.suggest_value(lasted_ms), expiry.permits),
             is_tested=is_tested,
@@ -282,6 +289,7 @@ def count_max_nodes_powered_off(history: History) -> int:
     """Return the largest number of nodes that were without power at the same time."""
     off: set[str] = set()
     most = 0
+    # Only a completion names the targets for certain. A node is off until its restart has completed.
     for fault in history.injected_faults:
         if fault.f == "power" and fault.type != "invoke":
             off |= _get_fault_targets(fault.value)

@@ -49,6 +49,7 @@ def drop_symptoms_across(results: Sequence[Result]) -> list[Result]:
 
     def trim(result: Result) -> Result:
         anomalies = tuple(anomaly for anomaly in result.anomalies if id(anomaly) in kept)
+        # A plugin's checker may be `invalid` without naming an anomaly, and would otherwise become `valid`.
         if len(anomalies) == len(result.anomalies):
             return result
         result = msgspec.structs.replace(result, anomalies=anomalies)
@@ -64,6 +65,8 @@ def _are_related(symptom: Anomaly, other: Anomaly) -> bool:
     if symptom.where == other.where or not set(symptom.ops).isdisjoint(other.ops):
         return True
     row = get_anomaly_definition(other.name)
+    # Both can have the cause `gone`, but a record that one partition lost must not hide a coordinator's bug.
+    # A loss that is not local, such as a group's, may be one of the coordinator's own records.
     if symptom.name in _OF_COORDINATION and row.local and row.severity is Severity.LOST:
         return False
     return not _list_causes(symptom).isdisjoint(_list_causes(other))

@@ -26,7 +26,7 @@ class WallTime:
                 continue
             if op.type == "invoke":
                 began_ns = op.time
-            elif op.type != "fail":
+            elif op.type != "fail":  # If the outcome is unknown, the clocks may have moved.
                 self._advances.append((began_ns, op.time, float(op.value.get("params", {}).get("by_ms", 0))))
 
     @property
@@ -74,7 +74,7 @@ def find_absences(history: History) -> list[Absence]:
             continue
         party, who = _identify_party(op)
         end_ns = ends.get((op.value.get("fault"), kinds[op.f].undo), history.end_ns)
-        if who:
+        if who:  # A fault that struck only clients kept no replica away.
             found.append(Absence(party, who, op.time, end_ns, wall.measure_ms(op.time, end_ns)))
     return found
 
