@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -16,7 +16,12 @@ MARGIN_S = 1.5
 """Times that differ by less than this are not told apart, because the probes are not that precise."""
 SLOWER = 3
 MIN_DELAY_MS = 50
-NOUNS = {"writes": "write outage", "reads": "read outage", "latencies": "latency"}
+NOUNS = {
+    "writes": "write outage",
+    "reads": "read outage",
+    "output": "stop of the output",
+    "latencies": "latency",
+}
 
 
 def read_impact(stored: Mapping[str, Any], key: str = "impact") -> Impact | None:
@@ -102,7 +107,7 @@ def describe_worst(impacts: Sequence[Impact]) -> str:
     outages = [each for each in impacts if each.longest_outage_s is not None]
     if not losses and not outages:
         return ""
-    every = [one for each in outages for one in (each.writes, each.reads) if one is not None]
+    every = [one for each in outages for one in each.outages.values() if one is not None]
     longest = max(every, key=lambda one: one.longest_s, default=Outage())
     bound = "at least " if any(one.bounds.high is None for one in every) else ""
     loss_bound = (
@@ -135,12 +140,35 @@ def list_caveats(result: Mapping[str, Any]) -> list[str]:
     return [f"The {NOUNS.get(key, key)} was {NOT_MEASURED}: {why}." for key, why in impact.unmeasured.items()]
 
 
-def find_worst_tails(impact: Impact) -> dict[str, float]:
-    """Return the highest 99th percentile of each operation during any fault."""
-    tails: dict[str, float] = {}
+def compare_tails(before: Impact, after: Impact) -> Iterator[tuple[str, float, float]]:
+    """Yield each operation whose highest 99th percentile during a fault differs notably, with both values.
+
+    Both runs need a sample in every fault, and the faster one no request that was as slow. Otherwise its slow
+    requests may merely have begun in a fault that was too short for a sample, or have been too few for 1 %.
+    """
+    if _list_kinds(before) != _list_kinds(after):
+        return
+    old_tails, new_tails = _find_worst_tails(before), _find_worst_tails(after)
+    for name in (name for name in old_tails if name in new_tails):
+        old, new = old_tails[name], new_tails[name]
+        waits = (span.longest_wait for span in (before if old < new else after).faults)
+        longest_ms = max(
+            (1000 * wait.seconds for wait in waits if wait and wait.operation == name), default=0
+        )
+        if is_slower(max(old, new), max(min(old, new), longest_ms)):
+            yield name, old, new
+
+
+def _list_kinds(impact: Impact) -> list[str]:
+    return [span.identity.kind if span.identity else "" for span in impact.faults]
+
+
+def _find_worst_tails(impact: Impact) -> dict[str, float]:
+    """Return the highest 99th percentile of each operation that has a sample in every fault."""
+    tails: dict[str, list[float]] = {}
     for latency in (latency for span in impact.faults for latency in span.latencies if latency.samples):
-        tails[latency.operation] = max(latency.p99_ms, tails.get(latency.operation, 0))
-    return tails
+        tails.setdefault(latency.operation, []).append(latency.p99_ms)
+    return {name: max(each) for name, each in tails.items() if len(each) == len(impact.faults)}
 
 
 def describe_change(before: Impact, after: Impact) -> str:
@@ -148,21 +176,19 @@ def describe_change(before: Impact, after: Impact) -> str:
     figures = []
     if before.faults:
         figures += [
-            ("longest write outage", format_outage(before.writes), format_outage(after.writes)),
-            ("longest read outage", format_outage(before.reads), format_outage(after.reads)),
+            (f"longest {NOUNS[kind]}", format_outage(outage), format_outage(after.outages.get(kind)))
+            for kind, outage in before.outages.items()
         ]
     medians = {each.operation: format_ms(each.median_ms) for each in after.latencies}
     figures += [
         (f"median {each.operation}", format_ms(each.median_ms), medians.get(each.operation, NOT_MEASURED))
         for each in before.latencies[:2]
     ]
-    old_tails, new_tails = find_worst_tails(before), find_worst_tails(after)
     if abs((before.longest_outage_s or 0) - (after.longest_outage_s or 0)) < MARGIN_S:
         # A change of the outages already implies one of the slowest requests.
         figures += [
             (f"99th percentile of {name} during faults", format_ms(old), format_ms(new))
-            for name, old in old_tails.items()
-            if (new := new_tails.get(name)) is not None and is_slower(max(old, new), min(old, new))
+            for name, old, new in compare_tails(before, after)
         ][:1]
     values = {each.name: format_measure(each) for each in after.measures}
     figures += [

@@ -12,6 +12,7 @@ from ..harness.api.text.formatting import format_count
 from .impact import NOT_MEASURED
 
 State = Literal["served", "unobserved", "partial", "stopped", "lost"]
+OWN_STOP = "output stopped by the workload's own crashes or stalls"
 
 
 class Stretch(msgspec.Struct, frozen=True):
@@ -33,14 +34,18 @@ class ServiceLane(msgspec.Struct, frozen=True):
 
 def build_service_lanes(impact: Impact) -> list[ServiceLane]:
     """Return the lanes of the writes, the reads, the output if the workload has one, and the lost writes."""
-    lanes = [_build_lane("writes", impact, impact.writes)]
-    spans = (*impact.faults, *impact.unprovoked)
-    if impact.reads and any(span.output for span in spans):
-        # The run's figure merges the outages of reads and of output, which only its faults keep apart.
-        lanes.append(_build_lane("reads", impact, _merge(impact.reads, [span.reads for span in spans])))
-        lanes.append(_build_lane("output", impact, _merge(impact.reads, [span.output for span in spans])))
-    else:
-        lanes.append(_build_lane("reads", impact, impact.reads))
+    outages, spans = impact.outages, (*impact.faults, *impact.unprovoked)
+    if impact.output is None and impact.reads and any(span.output for span in spans):
+        # Before 0.15, only the faults keep the outages of reads and of output apart.
+        outages["reads"] = _merge(impact.reads, [span.reads for span in spans])
+        outages["output"] = _merge(impact.reads, [span.output for span in spans])
+    lanes = [
+        _build_lane(name, impact, outages[name]) for name in ("writes", "reads", "output") if name in outages
+    ]
+    if impact.own_output:
+        # The output is the last lane. These stops are drawn, but are not part of its figure.
+        stops = impact.own_output.periods
+        lanes[-1].stretches[1:1] = [Stretch(one.start_s, one.end_s, "unobserved", OWN_STOP) for one in stops]
     if impact.loss is None:
         return [*lanes, ServiceLane("writes lost", NOT_MEASURED, [])]
     lost = [

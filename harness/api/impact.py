@@ -158,6 +158,7 @@ class Latency(msgspec.Struct, frozen=True, kw_only=True):
     median_ms: float
     p99_ms: float
     samples: int
+    """The number of successful requests. If all requests of a fault failed, it and both times are 0."""
     failed_share: float | None = None
     """The share of the requests that failed or never returned, from 0 to 1. Runs before 0.13 lack it."""
 
@@ -236,7 +237,13 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
     loss: Loss | None = None
     writes: Outage | None = None
     reads: Outage | None = None
-    """The outages of the probes' reads, and those of the workload's results."""
+    """The outages of reads together with every stop of the output. `outages` has them apart."""
+    read_requests: Outage | None = None
+    """Those of reads alone, if the run also has an output. Runs before 0.15 lack it, and the next two."""
+    output: Outage | None = None
+    """The stops of the results of a group, a transaction, a pipeline or an application."""
+    own_output: Outage | None = None
+    """The further stops that the workload caused by crashing or stalling clients. No limit counts them."""
     unprovoked: tuple[FaultSpan, ...] = ()
     """The outages that met no injected fault, as after a crash that the workload caused."""
     own_crashes: int = 0
@@ -267,5 +274,22 @@ class Impact(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def longest_outage_s(self) -> float | None:
-        """The longest outage of reads or writes, or None if neither was measured."""
-        return max((each.longest_s for each in (self.writes, self.reads) if each is not None), default=None)
+        """The longest outage of writes, reads or output, or None if none was measured."""
+        return max((outage.longest_s for outage in self.outages.values() if outage is not None), default=None)
+
+    @property
+    def outages(self) -> dict[str, Outage | None]:
+        """The system's outages of `writes`, `reads` and `output`, as far as the run has such work. One that
+        was not measured is None.
+        """
+        if self.output is None:
+            # Before 0.15, only the periods tell a stop of the output from one of reads.
+            longest = max(self.reads.periods if self.reads else (), key=lambda one: one.seconds, default=None)
+            return {"writes": self.writes, "output" if longest and longest.is_output else "reads": self.reads}
+        # Without probes, the output is all that shows whether records are delivered.
+        has_reads = self.read_requests is not None or self.reads is None
+        return {
+            "writes": self.writes,
+            **({"reads": self.read_requests} if has_reads else {}),
+            "output": self.output,
+        }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -38,6 +38,12 @@ PROBE_GUARDS = Scope("harness")(
     True,
     "Keep a probe of a store open after its timeout, and check first that the probes change no other key",
 )
+PROBE_FOLLOW = Scope("harness")(
+    "probe.follow",
+    True,
+    "If a store may have shards without a probe: try all nodes when a fault begins, and also probe the "
+    "shards at which the workload fails",
+)
 
 
 class Wait(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
@@ -53,6 +59,8 @@ class Wait(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
     """How long the consumer that completed the work had paused before that turn."""
     withdrawn: int | None = None
     """When the work stopped waiting, because it was rejected and nothing retries it."""
+    failed: int | None = None
+    """When the work failed or timed out. Its unit may have been up from then on."""
 
 
 class Probing(msgspec.Struct):
@@ -69,6 +77,8 @@ class Probing(msgspec.Struct):
     is_log: bool = False
     has_all_shards: bool = True
     """False if the workload may use a shard that no probe does."""
+    added: dict[str, int] = {}
+    """The keys that were probed only from some time on, with that time."""
     results: dict[str, int] = {}
     """When the observer first saw each record of `Workload.result_topics`."""
     pauses: list[tuple[int, int]] = []
@@ -114,9 +124,31 @@ def list_probe_keys(count: int) -> list[str]:
     return [f"{PROBE_PREFIX}-key-{number}" for number in range(count)]
 
 
+class ProbeKeys(list[str]):
+    """Up to `MAX_PROBE_KEYS` keys on different shards. They can miss a shard of the workload: a ring has more
+    sets of replicas, and a store of sorted ranges keeps all keys with one prefix together.
+    """
+
+    def __init__(self, candidates: Iterable[str], find_shard: Callable[[str], Hashable]) -> None:
+        self._find_shard = find_shard
+        self._by_shard: dict[Hashable, str] = {}
+        for key in candidates:
+            self._by_shard.setdefault(find_shard(key), key)
+        super().__init__([*self._by_shard.values()][:MAX_PROBE_KEYS])
+
+    def find_neighbour(self, key: str) -> str | None:
+        """Return the candidate that is on the shard of a key, or None if there is none."""
+        try:
+            return self._by_shard.get(self._find_shard(key))
+        except Exception:
+            return None  # A plugin's function may understand only the probes' own names.
+
+
 def choose_probe_keys(find_shard: Callable[[str], Hashable]) -> list[str]:
     """Return one key for each shard, given a function that finds the shard of a key."""
-    keys: dict[Hashable, str] = {}
-    for key in list_probe_keys(_CANDIDATE_KEYS):
-        keys.setdefault(find_shard(key), key)
-    return list(keys.values())[:MAX_PROBE_KEYS]
+    return ProbeKeys(list_probe_keys(_CANDIDATE_KEYS), find_shard)
+
+
+def guess_probe_keys(count: int) -> list[str]:
+    """Return keys for a store whose shards are unknown. They are never taken to cover all shards."""
+    return ProbeKeys(list_probe_keys(count), lambda key: key)

@@ -17,7 +17,12 @@ from .expect import Expectation
 from .runs import Finding, RunLine, list_unshown_hazards
 from .tally import merge_verdicts
 
-_TITLES = {"loss": "largest loss", "writes": "longest write outage", "reads": "longest read outage"}
+_TITLES = {
+    "loss": "largest loss",
+    "writes": "longest write outage",
+    "reads": "longest read outage",
+    "output": "longest stop of the output",
+}
 _UNMEASURED = Bounds(0, None)
 
 
@@ -33,6 +38,12 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
     seed: int | None = None
     doubt: str = ""
     """Why the verdict is `unknown`."""
+    is_output: bool = False
+    """True if the figure is a stop of the output, which the limit on reads also covers."""
+
+    @property
+    def subject(self) -> str:
+        return "output" if self.is_output else self.measure
 
 
 class LimitCheck(msgspec.Struct, frozen=True):
@@ -57,6 +68,7 @@ class _Figure(NamedTuple):
     """The measured bounds of one run, and why they may differ."""
 
     seed: int
+    subject: str
     bounds: Bounds
     why_open: str
 
@@ -71,7 +83,7 @@ class Limit(NamedTuple):
     """False if the limit does not apply to a run in which nothing reads."""
 
     def is_exceeded(self, impact: Impact) -> bool:
-        return self._read(impact)[0].low > self.most
+        return any(figure.bounds.low > self.most for figure in self._read(0, impact))
 
     def check(self, runs: Sequence[RunLine]) -> LimitCheck:
         """Compare the runs with the limit. The result is `invalid` if any run's lower bound exceeds it,
@@ -83,57 +95,64 @@ class Limit(NamedTuple):
         limited = [run for run in runs if self.needs_measure or not run.impact or run.impact.has_reads]
         if not limited:
             return self._conclude(Verdict.VALID, "reads are not limited, because the workload makes none")
-        figures = [_Figure(run.seed, *self._read(run.impact or None)) for run in limited]
+        figures = [figure for run in limited for figure in self._read(run.seed, run.impact or None)]
 
-        seed, worst, _ = max(figures, key=lambda figure: figure.bounds.low)
-        if worst.low > self.most:
-            reason = f"{self._describe(worst)} with seed {seed}, above the limit of {limit}"
-            return self._conclude(Verdict.INVALID, reason, worst, seed)
+        worst = max(figures, key=lambda figure: figure.bounds.low)
+        if worst.bounds.low > self.most:
+            reason = f"{self._describe(worst)} with seed {worst.seed}, above the limit of {limit}"
+            return self._conclude(Verdict.INVALID, reason, worst)
 
-        seed, widest, why = max(figures, key=lambda f: math.inf if f.bounds.high is None else f.bounds.high)
-        if widest.high is not None and widest.high <= self.most:
-            bounds = Bounds(worst.low, widest.high)
+        widest = max(figures, key=lambda f: math.inf if f.bounds.high is None else f.bounds.high)
+        seed, _, (_, high), why = widest
+        if high is not None and high <= self.most:
+            passed = widest._replace(bounds=Bounds(worst.bounds.low, high))
             forbids_outages = self.measure != "loss" and not self.most
             remark = ", but less than a second counts only as latency" if forbids_outages else ""
-            return self._conclude(Verdict.VALID, f"{self._describe(bounds)} (limit {limit}{remark})", bounds)
+            return self._conclude(Verdict.VALID, f"{self._describe(passed)} (limit {limit}{remark})", passed)
 
-        if widest == _UNMEASURED:
-            reason = f"the {title} was not measured with seed {seed}: {why}"
-            return self._conclude(Verdict.UNKNOWN, reason, None, seed, why)
-        reason = f"{self._describe(widest)} with seed {seed} may exceed the limit of {limit}: {why}"
-        return self._conclude(Verdict.UNKNOWN, reason, widest, seed, why)
+        if widest.bounds == _UNMEASURED:
+            reason = f"the {_TITLES[widest.subject]} was not measured with seed {seed}: {why}"
+        else:
+            reason = f"{self._describe(widest)} with seed {seed} may exceed the limit of {limit}: {why}"
+        return self._conclude(Verdict.UNKNOWN, reason, widest)
 
-    def _conclude(
-        self,
-        verdict: Verdict,
-        reason: str,
-        bounds: Bounds | None = None,
-        seed: int | None = None,
-        doubt: str = "",
-    ) -> LimitCheck:
-        """Return the result of this limit's check, with the figure and the seed that have decided it."""
+    def _conclude(self, verdict: Verdict, reason: str, figure: _Figure | None = None) -> LimitCheck:
+        """Return the result of this limit's check, with the figure that has decided it."""
+        seed = figure.seed if figure and verdict is not Verdict.VALID else None
         reading = Reading(
             measure=self.measure,
             most=self.most,
             in_seconds=self.in_seconds,
             verdict=verdict,
-            bounds=bounds,
+            bounds=figure.bounds if figure and figure.bounds != _UNMEASURED else None,
             seed=seed,
-            doubt=doubt,
+            doubt=figure.why_open if figure and verdict is Verdict.UNKNOWN else "",
+            is_output=figure is not None and figure.subject == "output",
         )
         return LimitCheck(verdict, reason, seed, (reading,))
 
-    def _read(self, impact: Impact | None) -> tuple[Bounds, str]:
-        """Return the bounds of the measure, and why they may differ."""
+    def _read(self, seed: int, impact: Impact | None) -> list[_Figure]:
+        """Return the figures of one run to which the limit applies. That on reads also covers the output."""
         if impact is None:
-            return _UNMEASURED, "the run has no measures"
-        found: Loss | Outage | None = getattr(impact, self.measure)
+            return [_Figure(seed, self.measure, _UNMEASURED, "the run has no measures")]
+        found: dict[str, Loss | Outage | None] = {"loss": impact.loss, **impact.outages}
+        subjects = ("reads", "output") if self.measure == "reads" else (self.measure,)
+        return [_Figure(seed, one, *self._bound(impact, one, found[one])) for one in subjects if one in found]
+
+    def _bound(self, impact: Impact, subject: str, found: Loss | Outage | None) -> tuple[Bounds, str]:
+        """Return the bounds of a measure, and why they may differ."""
         if found is None:
             why = impact.unmeasured.get(self.measure, "the run lacks this measure")
             hint = "" if self.needs_measure else ", so use max-write-outage to limit only writes"
             return _UNMEASURED, why + hint
         if isinstance(found, Outage):
-            return self._read_outage(found)
+            bounds, why = self._read_outage(found)
+            if subject == "output" and bounds.high is not None and (impact.own_crashes or impact.own_stalls):
+                why = (
+                    "the workload also crashed or stalled its clients then, "
+                    "so set its crash and stall probabilities to 0"
+                )
+            return bounds, why
 
         bounds = found.bounds_s if self.in_seconds else found.bounds
         if found.is_lower_bound:
@@ -158,16 +177,16 @@ class Limit(NamedTuple):
             why = "the run ended during an outage or a fault, so let the faults end sooner"
             return Bounds(low, None), why
         if outage.is_widened:
-            why = "the workload's own requests waited that long, perhaps for a shard that has no probe"
+            why = "the workload's own requests failed or waited, perhaps at a shard that has no probe"
         else:
             why = "the requests were too far apart to tell"
         return Bounds(low, max(low, high)), why
 
-    def _describe(self, bounds: Bounds) -> str:
-        low, high = bounds
+    def _describe(self, figure: _Figure) -> str:
+        (low, high), title = figure.bounds, _TITLES[figure.subject]
         if high is None:
-            return f"{_TITLES[self.measure]} at least {self._format(low)}"
-        return f"{_TITLES[self.measure]} {f'{low:g} to ' * (low != high)}{self._format(high)}"
+            return f"{title} at least {self._format(low)}"
+        return f"{title} {f'{low:g} to ' * (low != high)}{self._format(high)}"
 
     def _format(self, value: float) -> str:
         if not self.in_seconds:

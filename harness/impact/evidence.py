@@ -10,16 +10,16 @@ from msgspec.structs import replace
 from ..api import registry
 from ..api.checker import CheckContext
 from ..api.history.history import History
-from ..api.history.op_kinds import KINDS, POLL, READ
+from ..api.history.op_kinds import KINDS, POLL
 from ..api.impact import END_TO_END, NO_READS
 from ..api.probes import Probing, Wait
-from ..api.topology import make_client_host_names
 from ..api.workload import Workload
-from ..histories.analysis.fault_intervals import find_fault_intervals
+from .disturbances import Disturbances, excuse_struck, sort_faults
 from .latency import Samples
 from .outages import Backlog, Gap, WaitBounds, find_gaps, find_longest_silence, find_longest_wait
 from .outputs import list_commits, list_deliveries, list_turns, list_waits
-from .requests import await_responses, excuse_struck, find_longest_stall, find_stalls, omit_shared
+from .own_faults import list_own_faults
+from .requests import Doubts, await_responses, omit_shared
 from .service import (
     REQUEST_KINDS,
     Evidence,
@@ -36,17 +36,18 @@ OUTPUT_CAPABILITIES = frozenset({"groups", "log-transactions"})
 
 
 def collect_evidence(
-    history: History, context: CheckContext, workload: Workload, waits: Sequence[Wait] = ()
+    history: History, context: CheckContext, workload: Workload, waits: Sequence[Wait] = (), nodes: int = 0
 ) -> Evidence:
     """Gather the work from which a run's outages and latency are measured: the probes, the workload's own
     requests, and the inputs that must lead to an output. `waits` are inputs that only a checker can follow.
+    `nodes` is the size of the cluster, if it is known.
     """
     span, probing = get_main_phase(history, context), context.probing
-    faults = Spans(fault.span for fault in list_faults(history, span.end))
-    absences = _find_absences(history, context)
+    spans = [fault.span for fault in list_faults(history, span.end)]
+    faults, disturbances = Spans(spans), sort_faults(history, spans, context.concurrency)
     requests = list(list_requests(history.operations, span.end, get_kinds(context)))
-    unexcused = list(excuse_struck(requests, absences, history.end_ns))
-    outputs = _follow_inputs(history, context, workload, span, absences, waits)
+    unexcused = list(excuse_struck(requests, disturbances, history.end_ns))
+    outputs = _follow_inputs(history, context, workload, span, disturbances.absences, waits)
 
     # The probes measure the writes and the reads. The workload's own requests replace those that are missing.
     probed = collect_probes(probing, has_output=bool(outputs)) if probing else Evidence(span, {}, (), {})
@@ -75,7 +76,7 @@ def collect_evidence(
     if inputs:
         samples.insert(0, _sample_inputs(inputs, probing if workload.result_topics else None))
 
-    stalls, longest_waits = _measure_waits(unexcused, backlogs, probed, probing, faults, span)
+    stalls, longest_waits = _measure_waits(unexcused, probed, probing, disturbances, span, nodes)
 
     # If the last fault has ended, an outage can be followed past the end of the main phase.
     last_heal = max((end for _, end in faults), default=0)
@@ -83,7 +84,10 @@ def collect_evidence(
     backlogs = {name: backlog._replace(calm_since=calm_since) for name, backlog in backlogs.items()}
 
     observed = Span(min(span.start, probed.span.start), max(span.end, probed.span.end))
-    return Evidence(observed, backlogs, samples, unmeasured, requests, stalls, longest_waits)
+    own_faults = list_own_faults(history, context.config, workload.requires) if outputs else ()
+    return Evidence(
+        observed, backlogs, samples, unmeasured, requests, stalls, longest_waits, disturbances, own_faults
+    )
 
 
 def get_main_phase(history: History, context: CheckContext) -> Span:
@@ -138,59 +142,51 @@ def _replace_probes(
 
 def _measure_waits(
     requests: Sequence[Request],
-    backlogs: Mapping[str, Backlog],
     probed: Evidence,
     probing: Probing | None,
-    faults: Spans,
+    faults: Disturbances,
     span: Span,
+    nodes: int,
 ) -> tuple[dict[str, list[Gap]], dict[str, WaitBounds]]:
     """Return the stalls of the workload's requests that the probes may have missed, and the longest wait of
-    any work. Both have an entry for `writes` and one for `reads`, whose waits include those for outputs.
+    any request. Both have an entry for `writes` and one for `reads`.
     """
     # The turns of a pipeline also wait for inputs and for their group, which the output shows.
     plain = [request for request in requests if "plan" not in request.operation.invoke.extra]
+    by_kind = {REQUEST_KINDS[name]: backlog for name, backlog in probed.backlogs.items()}
+    is_log = probing is not None and probing.is_log
+    doubts = Doubts(plain, by_kind, faults, span, has_one_shard=nodes == 1, is_log=is_log)
 
     stalls, longest_waits = {}, {}
     for name, kind in REQUEST_KINDS.items():
-        alike = [request for request in plain if request.kind == kind]
-        probes = probed.backlogs.get(name)
-        stalls[name], wait = _compare_with_probes(alike, probes, probing, faults, span)
-        waits = [wait]
-        if kind == READ:
-            waits += [find_longest_wait(backlog) for backlog in backlogs.values() if backlog.is_output]
-            if probes and probing and not probing.has_all_shards:
-                # Where writes stall and nothing reads their keys, reads may have been down too.
-                stalls[name] += find_stalls(plain, faults, span)
-                waits.append(WaitBounds(0, find_longest_stall(plain, faults, span)))
-        longest_waits[name] = _merge_waits(waits)
+        alike, probes = [request for request in plain if request.kind == kind], by_kind.get(kind)
+        low = find_longest_wait(await_responses(alike, span)).low
+        wait = WaitBounds(low, max(low, doubts.find_longest(kind)))
+        stalls[name] = doubts.list_stalls(kind)
+
+        # The probes can rule out a stall only if they cover every shard.
+        if probes and probing and probing.has_all_shards:
+            wait = _limit_to_silence(wait, alike, probes, is_log)
+            # Damage to a file can stall one partition of a log without stopping the probes' partitions.
+            shared = find_gaps(probes)
+            stalls[name] = list(omit_shared(stalls[name], shared, faults.at_nodes)) if is_log else []
+        longest_waits[name] = _merge_waits([wait, find_longest_wait(probes)]) if probes else wait
     return stalls, longest_waits
 
 
-def _compare_with_probes(
-    requests: Sequence[Request], probes: Backlog | None, probing: Probing | None, faults: Spans, span: Span
-) -> tuple[list[Gap], WaitBounds]:
-    """Return the stalls of some requests unless the probes rule them out, and the longest wait of either."""
-    low = find_longest_wait(await_responses(requests, span)).low
-    high = max(low, find_longest_stall(requests, faults, span))
-    probed = find_longest_wait(probes) if probes else WaitBounds(0, 0)
-    # The probes can rule out a stall only if they cover every shard.
-    if probes is None or probing is None or not probing.has_all_shards:
-        return find_stalls(requests, faults, span), _merge_waits([WaitBounds(low, high), probed])
-
-    # A request that outlasts the probes of its shard only shows that its client chose the wrong node.
-    silence = find_longest_silence(probes)
-    wait = _merge_waits([WaitBounds(min(low, silence), min(high, silence)), probed])
+def _limit_to_silence(
+    wait: WaitBounds, requests: Sequence[Request], probes: Backlog, is_log: bool
+) -> WaitBounds:
+    """Limit the longest wait of some requests to the longest time in which a shard served nothing. A request
+    that outlasts the probes of its shard only shows that its client chose the wrong node.
+    """
+    low = min(wait.low, find_longest_silence(probes))
     units = {probe.unit for probe in probes.waits}
-    if wait.high > wait.low and len(units) == 1 and not probing.is_log:
+    if len(units) == 1 and not is_log:
         # With one shard, any request that succeeds shows that it is up.
         served = [replace(request.wait, unit=unit) for unit in units for request in requests]
-        silence = find_longest_silence(probes._replace(waits=[*probes.waits, *served]))
-        wait = wait._replace(high=max(wait.low, min(wait.high, silence)))
-
-    # Damage to a file can stall one partition of a log without stopping the probes' partitions.
-    if not probing.is_log:
-        return [], wait
-    return list(omit_shared(find_stalls(requests, faults, span), find_gaps(probes), faults)), wait
+        probes = probes._replace(waits=[*probes.waits, *served])
+    return WaitBounds(low, max(low, min(wait.high, find_longest_silence(probes))))
 
 
 def _merge_waits(waits: Sequence[WaitBounds]) -> WaitBounds:
@@ -263,14 +259,3 @@ def _sample_inputs(backlog: Backlog, observed: Probing | None) -> Samples:
     end = observed.end if observed else inf
     waits = (wait for wait in backlog.waits if wait.start < backlog.span.end)
     return Samples(END_TO_END, (replace(w, done=None) if w.done and w.done > end else w for w in waits))
-
-
-def _find_absences(history: History, context: CheckContext) -> list[Spans]:
-    """Return, for each client slot, the times in which a fault struck its host."""
-    faults = find_fault_intervals(history)
-    return [
-        Spans(
-            (fault.earliest_start, fault.end or history.end_ns) for fault in faults if host in fault.targets
-        )
-        for host in make_client_host_names(context.concurrency)
-    ]

@@ -21,8 +21,12 @@ class Samples:
         self._waits = sorted(waits, key=_get_start)
         self._starts = [_get_start(wait) for wait in self._waits]
 
-    def measure_during(self, span: Span) -> Latency | None:
-        return self._summarize(self._select(span))
+    def measure_during(self, span: Span, least_failures: int = MIN_SAMPLES) -> Latency | None:
+        """Measure the work that began in `span`. If all of it failed, there are no samples of its times."""
+        waits = self._select(span)
+        if len(waits) >= least_failures and all(wait.done is None for wait in waits):
+            return Latency(operation=self._name, median_ms=0, p99_ms=0, samples=0, failed_share=1)
+        return self._summarize(waits)
 
     def measure_outside(self, disturbed: Spans, whole: Span) -> Latency | None:
         """Measure the work that began in `whole`, and met none of the disturbances before it completed."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate, pairwise
 from math import inf
 from operator import attrgetter
@@ -16,6 +16,8 @@ from .spans import SECOND, Span, Spans, to_seconds
 
 MIN_OUTAGE = SECOND
 """A shorter time without progress counts only as latency."""
+PROMPT = SECOND // 10
+"""Work that completes this soon has not waited for its unit."""
 UNPROBED = "unprobed shard"
 """The unit of the gaps that only the workload's own requests show."""
 
@@ -33,6 +35,8 @@ class Backlog(NamedTuple):
     """The time from which no fault was active. If it is known, a gap is followed past the end of `span`."""
     retiring: frozenset[str] = frozenset()
     """The units that the workload may stop using. Each is observed only until its last work completes."""
+    added: Mapping[str, int] = {}
+    """The units that were observed only from some time on, with that time."""
 
 
 class Gap(NamedTuple):
@@ -143,7 +147,7 @@ def _find_gaps(waits: list[Wait], backlog: Backlog, pauses: _Pauses) -> Iterator
     """Yield the possible and the proven outage in each long gap between two completions of one unit.
     `waits` must be in order of their starts.
     """
-    last_served, end = backlog.span
+    last_served, end = backlog.added.get(waits[0].unit, backlog.span.start), backlog.span.end
     pause_by_completion: dict[int, int] = {}
     for wait in waits:
         if wait.done is not None and wait.done < end:
@@ -166,10 +170,20 @@ def _find_gaps(waits: list[Wait], backlog: Backlog, pauses: _Pauses) -> Iterator
             # The proven part excludes the clients' own pauses at both ends.
             waiting = _join_waits(waits, first, last, Span(last_served, resumed))
             before_pause = resumed - pause_by_completion.get(resumed, 0)
-            proven = Span(pauses.skip(waiting.start), min(waiting.end, before_pause))
+            last_tried = _find_last_try(waits[first:last], resumed)
+            proven = Span(pauses.skip(waiting.start), min(waiting.end, before_pause, last_tried))
             if _measure(possible) >= MIN_OUTAGE:
                 yield possible, proven if _measure(proven) >= MIN_OUTAGE else None
         last_served = max(last_served, resumed)
+
+
+def _find_last_try(waits: Iterable[Wait], resumed: int) -> int:
+    """Return until when some work kept trying in a gap. A shard that rejects the probes may be up for half a
+    second before the next one finds out, and a limit must not fail for that time.
+    """
+    # The work that ends the gap was served at once, unless it has waited too.
+    tried = (wait for wait in waits if wait.done is None or wait.done - wait.start > PROMPT)
+    return max((wait.failed or wait.withdrawn or resumed for wait in tried), default=resumed)
 
 
 def _join_waits(waits: list[Wait], first: int, last: int, gap: Span) -> Span:
@@ -230,17 +244,27 @@ def _sum_downtime(gaps: Sequence[Gap], heals: Sequence[Heal]) -> Downtime:
     by_unit: dict[str, list[Gap]] = {}
     for gap in gaps:
         by_unit.setdefault(gap.unit, []).append(gap)
-    proven = [Spans(gap.proven for gap in of_unit if gap.proven) for of_unit in by_unit.values()]
-    worst = max(proven, key=attrgetter("total"), default=Spans())
+    proven = [[gap for gap in of_unit if gap.proven] for of_unit in by_unit.values()]
+    worst_gaps = max(proven, key=_sum_proven, default=[])
     most = max((Spans(gap.possible for gap in of_unit).total for of_unit in by_unit.values()), default=0)
 
     # A stall that repeats lets a little work through, which may happen just when the fault ends.
-    stalls = Spans(worst, max_gap=MIN_OUTAGE)
+    stalls = Spans(map(_get_reach, worst_gaps), max_gap=MIN_OUTAGE)
     return Downtime(
-        seconds=to_seconds(worst.total),
+        seconds=to_seconds(_sum_proven(worst_gaps)),
         at_most_s=None if any(gap.is_unfinished for gap in gaps) else to_seconds(most),
         until_healed=any(_lasts_until_healed(stall, heals) for stall in stalls),
     )
+
+
+def _sum_proven(gaps: Iterable[Gap]) -> int:
+    return Spans(gap.proven for gap in gaps if gap.proven).total
+
+
+def _get_reach(gap: Gap) -> Span:
+    """Return the proven part of a gap, up to the next probe. A heal usually lies between two probes."""
+    start, end = gap.proven or gap.possible
+    return Span(start, gap.possible.end if gap.possible.end < end + MIN_OUTAGE else end)
 
 
 def _lasts_until_healed(outage: Span, heals: Sequence[Heal]) -> bool:
@@ -257,7 +281,7 @@ def _describe(span: Span, gaps: list[Gap], heals: Sequence[Heal]) -> Period:
     """Return the record of one period of outage, which consists of the overlapping `gaps`."""
     longest = max(gaps, key=lambda gap: _measure(gap.proven or gap.possible))
     is_unfinished = any(gap.is_unfinished for gap in gaps)
-    is_healed = _lasts_until_healed(longest.proven or longest.possible, heals)
+    is_healed = _lasts_until_healed(_get_reach(longest), heals)
 
     # The outage is partial if some unit was served for more than half of it.
     down: Counter[str] = Counter()

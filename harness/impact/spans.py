@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 MILLISECOND = 1_000_000
 SECOND = 1_000_000_000
+NEVER = 2**63
+"""A time after all others."""
 
 
 class Span(NamedTuple):

@@ -15,7 +15,7 @@ from ..advice import Line, list_lines
 from ..blame import describe_cause, describe_fix, has_known_cause
 from ..consequences import map_to_causes, severity_sort_key
 from ..findings import MAX_LINE_LENGTH, collect_definitions, is_unacknowledged, split_summary
-from ..impact import NOT_MEASURED, find_worst_tails, format_measure, format_ms, is_slower, read_impact
+from ..impact import NOT_MEASURED, compare_tails, format_measure, format_ms, read_impact
 from ..needs import describe_needed_faults
 from .faults import HEADINGS, Anomalies, format_amount, format_stop
 from .model import Cell, Failure, Price, Step
@@ -228,11 +228,9 @@ def compare_impacts(before: Impact, after: Impact) -> list[tuple[str, Cell, Cell
 
     # A change of the outages already implies one of the slowest requests.
     if not any(name in HEADINGS.values() for name, _, _ in rows):
-        old_tails, new_tails = find_worst_tails(before), find_worst_tails(after)
         rows += [
-            (f"slowest 1 % of {name} in faults", Cell(format_ms(ms)), Cell(format_ms(new_tails[name])))
-            for name, ms in old_tails.items()
-            if name in new_tails and is_slower(max(ms, new_tails[name]), min(ms, new_tails[name]))
+            (f"slowest 1 % of {name} in faults", Cell(format_ms(old_ms)), Cell(format_ms(new_ms)))
+            for name, old_ms, new_ms in compare_tails(before, after)
         ][:1]
     return rows
 
@@ -240,7 +238,7 @@ def compare_impacts(before: Impact, after: Impact) -> list[tuple[str, Cell, Cell
 def _list_figures(impact: Impact) -> Iterator[tuple[str, _Figure]]:
     for latency in impact.latencies[:2]:
         yield f"median {latency.operation}", _Figure(latency.median_ms, Cell(format_ms(latency.median_ms)))
-    for kind, outage in (("writes", impact.writes), ("reads", impact.reads)):
+    for kind, outage in impact.outages.items():
         if impact.faults and outage:
             yield HEADINGS[kind], _Figure(outage.longest_s, _format_outage(outage))
     for measure in impact.measures:

@@ -8,7 +8,7 @@ from ...harness.api.impact import Bounds, Impact, Outage
 from ...harness.api.text.formatting import format_count
 from ..advice import Line
 from ..impact import NOT_MEASURED, NOUNS, describe_loss, format_measure, format_ms
-from .faults import HEADINGS, NO_STOP, Episode, format_amount, format_stop, list_episodes
+from .faults import HEADINGS, NO_STOP, Episode, format_amount, format_stop, has_own_faults, list_episodes
 from .model import FaultTable
 
 
@@ -29,16 +29,11 @@ def list_figures(impact: Impact, table: FaultTable | None, *, verbose: bool = Fa
         for kind, heading in HEADINGS.items()
         if heading in headings
     }
-    output = Episode((*impact.faults, *impact.unprovoked)).list_outages("output")
-    stops = [outage.bounds for _, outage in output if format_stop(outage.bounds) != NO_STOP]
-    if "output" not in shown and stops:
-        shown["output"] = max(stop.low for stop in stops)
-        yield Line("consumers", _describe_output(impact, stops))
+    if consumers := _describe_output(impact, is_in_table="output" in shown):
+        yield Line("consumers", consumers)
 
-    # The outages of the output count as those of reads.
-    longest = {"writes": shown.get("writes", 0), "reads": max(shown.get("reads", 0), shown.get("output", 0))}
-    outages = {"writes": impact.writes, "reads": impact.reads}
-    is_hidden = any(outage and outage.longest_s > longest[kind] for kind, outage in outages.items())
+    outages = {kind: outage for kind, outage in impact.outages.items() if kind != "output" or kind in shown}
+    is_hidden = any(outage and outage.longest_s > shown.get(kind, 0) for kind, outage in outages.items())
     if impact.longest_outage_s is not None and (is_hidden or (impact.faults and (verbose or not headings))):
         yield Line("outages", "; ".join(_describe_outage(kind, outage) for kind, outage in outages.items()))
 
@@ -59,15 +54,31 @@ def _describe_late_loss(impact: Impact) -> str:
     return f"; {later:,} sent while no fault was active" if later else ""
 
 
-def _describe_output(impact: Impact, stops: list[Bounds]) -> str:
-    highs = [stop.high for stop in stops if stop.high is not None]
-    longest = Bounds(max(stop.low for stop in stops), max(highs) if len(highs) == len(stops) else None)
-    text = f"output stopped for {format_stop(longest)}"
+def _describe_output(impact: Impact, *, is_in_table: bool) -> str:
+    """Describe the stops of the output that the table lacks, with those of the workload's making apart."""
     counts = {"client crash": impact.own_crashes, "stall": impact.own_stalls}
     own = " and ".join(format_amount(count, noun) for noun, count in counts.items() if count)
-    if not own:
-        return f"{text}; the test crashed, stalled or removed clients on purpose"
-    return f"{text}; the test added {own} on purpose"
+
+    # Before 0.15, the rows had all stops, whatever their cause.
+    rows = Episode((*impact.faults, *impact.unprovoked)).list_outages("output")
+    found = [impact.output] if impact.output else [outage for _, outage in rows]
+    stops = [outage.bounds for outage in found if format_stop(outage.bounds) != NO_STOP]
+    parts = []
+    if stops and not is_in_table:
+        highs = [stop.high for stop in stops if stop.high is not None]
+        longest = Bounds(max(stop.low for stop in stops), max(highs) if len(highs) == len(stops) else None)
+        parts.append(f"output stopped for {format_stop(longest)}")
+
+    if impact.own_output and impact.own_output.longest_s:
+        seconds = f"{impact.own_output.longest_s:.1f} s"
+        stopped = (
+            f"stopped it for {seconds} at another time" if parts else f"stopped the output for {seconds}"
+        )
+        parts.append(f"the test's own {own or 'pauses'} {stopped}, which no limit counts")
+    elif parts and (own or has_own_faults(impact)):
+        did = f"added {own}" if own else "crashed, stalled or removed clients"
+        parts.append(f"the test {did} on purpose")
+    return "; ".join(parts)
 
 
 def _describe_outage(kind: str, outage: Outage | None) -> str:

@@ -14,7 +14,7 @@ from .faults import build_fault_table
 
 OUTCOMES = {Verdict.INVALID: "failed", Verdict.UNKNOWN: "unknown", Verdict.VALID: "passed"}
 """In the order in which they are reported."""
-_OUTAGES = {"writes": "write outage", "reads": "read outage"}
+_OUTAGES = {"writes": "write outage", "reads": "read outage", "output": "stop of the output"}
 
 
 class LimitRow(NamedTuple):
@@ -45,7 +45,7 @@ def describe_reading(reading: Reading, impact: Impact | None = None) -> LimitRow
             filter(None, [f"{measured}, which may exceed the limit of {limit}", reading.doubt])
         )
     elif reading.measure != "loss":
-        sentence = f"{reading.measure} stopped for {_format_figure(reading)}, above the limit of {limit}"
+        sentence = f"{reading.subject} stopped for {_format_figure(reading)}, above the limit of {limit}"
     else:
         total = f" ({impact.loss.writes:,} in the whole run)" if impact and impact.loss else ""
         sentence = f"one fault lost {_format_figure(reading)}{total}, above the limit of {limit}"
@@ -61,8 +61,8 @@ def _name_fault(reading: Reading, impact: Impact) -> str:
     def has_figure(span: FaultSpan) -> bool:
         if reading.measure == "loss":
             return bool(span.lost and (any(span.lost) if reading.in_seconds else span.lost.low >= least))
-        outages = [span.writes] if reading.measure == "writes" else [span.reads, span.output]
-        return any(outage.longest_s >= least for outage in outages if outage)
+        outage = getattr(span, reading.subject)
+        return outage is not None and outage.longest_s >= least
 
     table = build_fault_table(impact)  # It has the row of each worst figure.
     rows = [row for row in (table.rows if table else ()) if any(map(has_figure, row.spans))]
@@ -75,7 +75,7 @@ def _format_limit(reading: Reading) -> str:
 
 
 def _format_measured(reading: Reading) -> str:
-    subject = _OUTAGES.get(reading.measure, "loss")
+    subject = _OUTAGES.get(reading.subject, "loss")
     if reading.bounds is None:
         return (
             "the workload makes no reads" if reading.verdict is Verdict.VALID else f"{subject} not measured"

@@ -46,7 +46,7 @@ def measure_impact(
     waits = [
         wait for name in checkers for wait in registry.load("checkers", name).list_waits(history, context)
     ]
-    service = measure_service(history, collect_evidence(history, context, workload, waits))
+    service = measure_service(history, collect_evidence(history, context, workload, waits, spec.nodes))
     service = add_client_waits(service, history, context.concurrency)
 
     has_anomalies = any(result.anomalies for result in results)

@@ -16,8 +16,19 @@ from typing import Any, NamedTuple
 from ...api.capabilities import DefiniteFailure
 from ...api.history.ops import READ_ONLY_FUNCTIONS, Op
 from ...api.impact import NO_READS
-from ...api.probes import PROBE_GUARDS, PROBE_KEYS, PROBE_PREFIX, Probing, Wait, list_probe_keys
+from ...api.probes import (
+    MAX_PROBE_KEYS,
+    PROBE_FOLLOW,
+    PROBE_GUARDS,
+    PROBE_KEYS,
+    PROBE_PREFIX,
+    ProbeKeys,
+    Probing,
+    Wait,
+    list_probe_keys,
+)
 from ...api.workload import Test
+from .coverage import Coverage
 from .open_requests import OpenRequests
 from .tasks import describe_refusal, spawn_quietly
 
@@ -102,7 +113,9 @@ class StoreProbe:
         self._capability = capabilities[0]
         self._probing = probing
         self.hosts = tuple(f"{PROBE_PREFIX}-{number}" for number in range(len(test.topology.founders)))
-        self._keys: Sequence[str] = ()
+        self._keys: list[str] = []
+        self._coverage: Coverage | None = None
+        self._fault_events = 0
         self._idle: dict[str, list[Any]] = {host: [] for host in self.hosts}
         self._open: dict[tuple[str, str, str], OpenRequests] = {}
         self._times_out = True
@@ -142,21 +155,54 @@ class StoreProbe:
         test = self._test
         chosen = list_probe_keys(test.config[PROBE_KEYS.name])
         known = test.system.list_probe_keys(test.cluster, test.config)
-        self._keys = chosen or known
+        self._keys = [*(chosen or known)]
 
         is_complete = test.system.knows_shards and (len(known) == 1 or not chosen)
         # Each queue may have a leader of its own.
         is_complete &= "messages" not in self._capabilities
         self._probing.has_all_shards = is_complete or len(test.topology.nodes) == 1
+        if isinstance(known, ProbeKeys) and not chosen and len(test.topology.nodes) > 1:
+            self._coverage = Coverage(known, self._ops)
 
     def write(self, number: int) -> None:
+        self._follow_workload()
         self._send("writes", number, self._probing.writes, self._probing.repeated_writes)
+
+    def _follow_workload(self) -> None:
+        """Gather evidence about the shards that have no probe, if the workload may use any."""
+        test, probing = self._test, self._probing
+        wanted = self._update_coverage()
+        if probing.has_all_shards or not test.config.get(PROBE_FOLLOW.name):
+            return
+
+        # A failed request proves no outage of its shard, but a probe of that shard can.
+        for key in wanted:
+            if key not in self._keys and len(probing.added) < MAX_PROBE_KEYS:
+                self._keys.append(key)
+                probing.added[key] = test.cluster.now_ns()
+
+        # Taking the nodes in turn can miss a short fault. The failures of that node's clients would then
+        # look like a dead shard, although the other nodes serve their keys.
+        if self._fault_events != test.count_fault_events():
+            self._fault_events = test.count_fault_events()
+            for host in self.hosts if self._fault_events > 2 * test.count_heals() else ():
+                probing.repeated_writes.append(wait := self._create_wait(self._keys[0]))
+                self._request("writes", host, wait)
+
+    def _update_coverage(self) -> list[str]:
+        """Return a key for each shard at which a request of the workload has lately failed or waited."""
+        if self._coverage is None:
+            return []
+        wanted = self._coverage.update(self._test.cluster.now_ns())
+        self._probing.has_all_shards &= self._coverage.is_complete
+        return wanted
 
     def read(self, number: int) -> None:
         self._send("reads", number, self._probing.reads, self._probing.repeated_reads)
 
     async def close(self) -> None:
         self._is_closed = True
+        self._update_coverage()
         await self._close_clients()
         for host in self.hosts:
             await self._test.cluster.client_host(host).kill()
@@ -228,11 +274,11 @@ class StoreProbe:
             idle.append(client)
             return result
         except DefiniteFailure as error:
-            self._error = error
+            self._error, wait.failed = error, test.cluster.now_ns()
             idle.append(client)
         except Exception as error:
             # As in the workload, a client is replaced after an unknown outcome.
-            self._error = error
+            self._error, wait.failed = error, test.cluster.now_ns()
             await _close(client)
         return None
 

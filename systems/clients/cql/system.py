@@ -11,7 +11,7 @@ from ....harness.api.anomalies import Cause
 from ....harness.api.cluster import Cluster
 from ....harness.api.errors import UserError
 from ....harness.api.permitted_anomalies import Cost, Strain
-from ....harness.api.probes import MAX_PROBE_KEYS, list_probe_keys
+from ....harness.api.probes import MAX_PROBE_KEYS, guess_probe_keys, list_probe_keys
 from ....harness.api.settings import Scope
 from ....harness.api.topology import Topology
 
@@ -89,7 +89,7 @@ class CqlGuarantees(SafeSettings):
 def list_ring_keys(cluster: Cluster) -> list[str]:
     """Return keys for the probes. In a ring with more nodes than replicas, they have different replicas."""
     nodes = len(cluster.members)
-    return list_probe_keys(min(2 * nodes, MAX_PROBE_KEYS) if nodes > LEVELS["ALL"] else 1)
+    return guess_probe_keys(min(2 * nodes, MAX_PROBE_KEYS)) if nodes > LEVELS["ALL"] else list_probe_keys(1)
 
 
 class CqlSystem(CqlGuarantees, HomogeneousSystem):

@@ -68,13 +68,13 @@ def test_partition_that_stalls_apart_from_the_probes_counts(probes_until, sent, 
     assert measure(probe(down(10, probes_until), is_log=True), history).writes.bounds.high == high
 
 
-@pytest.mark.parametrize(("target", "high"), [("client-1", 0), ("client-2", 9), ("n1", 9)])
+@pytest.mark.parametrize(("target", "high"), [("client-1", 0), ("client-2", END), ("n1", 10)])
 def test_fault_at_its_own_client_excuses_a_request(target, high):
-    history = build(call(1, "write", 11, 20, "info", key="k"), target=target)
+    history = build(call(1, "write", 11, 20, "info", key="k"), target=target, kind="pause")
     assert measure(probe(has_all_shards=False), history).writes.bounds == (0, high)
 
 
-@pytest.mark.parametrize(("first", "high"), [(5, 0), (11, 7)])
+@pytest.mark.parametrize(("first", "high"), [(5, 0), (11, 10)])
 def test_rejection_counts_unless_it_also_happens_without_a_fault(first, high):
     events = [event for now in (first, 14, 18) for event in call(0, "cas", now, now, "fail", key="k")]
     assert measure(probe(has_all_shards=False), build(events)).writes.bounds == (0, high)
@@ -82,10 +82,10 @@ def test_rejection_counts_unless_it_also_happens_without_a_fault(first, high):
 
 def test_earlier_success_does_not_end_a_wait():
     events = [*call(0, "write", 9.9, 10.1, key="k"), *call(1, "write", 10, 15, "info", key="k")]
-    assert measure(probe(has_all_shards=False), build(events)).writes.bounds == (0, 4.9)
+    assert measure(probe(has_all_shards=False), build(events)).writes.bounds == (0, 10)
 
 
-@pytest.mark.parametrize(("healed", "high"), [(26, 5), (None, None)])
+@pytest.mark.parametrize(("healed", "high"), [(26, 6), (None, None)])
 def test_wait_at_the_end_has_no_upper_bound_while_its_fault_lasts(healed, high):
     history = build(call(0, "write", 25, END, "info", key="k"), faults=((24, healed),))
     assert measure(probe(has_all_shards=False), history).writes.bounds == (0, high)
@@ -145,9 +145,11 @@ def test_request_shows_a_wait_between_two_probes(end, verdicts):
     assert [check(impact, max_outage=limit) for limit in ("100ms", "900ms")] == verdicts.split()
 
 
-@pytest.mark.parametrize(("failures", "verdicts"), [(14, "unknown valid"), (1, "valid valid")])
-@pytest.mark.parametrize("keys", [3, 10**9])
-def test_requests_that_fail_fast_wait_until_the_next_success(failures, verdicts, keys):
+@pytest.mark.parametrize(
+    ("failures", "keys", "verdicts"),
+    [(14, 3, "unknown valid"), (1, 3, "valid valid"), (14, 10**9, "unknown unknown")],
+)
+def test_requests_that_fail_fast_wait_until_the_next_success_of_their_key(failures, keys, verdicts):
     history = build(write(lambda key, process: process < 200 + failures, SYMPTOMS["rejects"], keys))
     impact = measure(None, history)
     assert [check(impact, max_write_outage=limit) for limit in ("100ms", "800ms")] == verdicts.split()

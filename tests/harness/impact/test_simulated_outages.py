@@ -55,8 +55,9 @@ def test_outage_follows_from_the_schedule(tmp_path, options, fault, writes, read
 def test_crashes_of_members_stop_the_output_without_a_fault(tmp_path):
     impact, output = run(tmp_path, "--workload group")
     assert impact["reads"]["total_s"] > impact["writes"]["total_s"] == 0
-    assert f"output stopped for {impact['reads']['longest_s']:.1f} s" in output.replace("at least ", "")
-    assert " on purpose\n" in output
+    assert impact["output"]["total_s"] == impact["read_requests"]["total_s"] == 0
+    shown = f"stopped the output for {impact['reads']['longest_s']:.1f} s, which no limit counts"
+    assert shown in " ".join(output.split())
 
 
 def test_blocking_read_repair_stops_the_reads(tmp_path):

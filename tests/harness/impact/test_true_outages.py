@@ -1,0 +1,16 @@
+"""The measured outages agree with the true ones of generated stores. `outage_oracle.py` runs more seeds."""
+
+import pytest
+from outage_oracle import draw_example, list_violations, run_example
+
+from tests.seeds import seeds
+
+pytestmark = pytest.mark.long
+
+
+@pytest.mark.parametrize("seed", seeds(400, at_once=50))
+def test_limits_and_bounds_agree_with_the_truth(seed):
+    example = draw_example(seed)
+    result, world = run_example(example)
+    assert result.verdict == "valid"
+    assert not list(list_violations(example, result, world)), example
