@@ -14,14 +14,28 @@ from pathlib import Path
 
 from ..api.errors import UserError
 
-CODE = "_code"
-"""The directory, among the copies, for code that has links to its neighbours."""
+CODE = Path("_code/2/1/0")
+"""The directory, among the copies, for code that has links to its neighbours. Its parents stand for those of
+the user's directory, because a script in `tests/` often imports the package beside that.
+"""
+MAX_LINKS = 1_000
+"""A parent with more entries, such as /tmp, is no part of the user's project."""
 MAX_CONFIG_BYTES = 1 << 20
 
 _INTERPRETER = re.compile(
     r"(?:(?:ba|da|a|k|z)?sh|python|pypy|uv|poetry|node|npx|tsx|deno|bun|java|dotnet|ruby|perl|php|lua|elixir"
     r"|julia|go|cargo|mvn|gradle|make)[\d.]*"
 )
+_OPTIONS_WITH_VALUE = {
+    r"python|pypy": "-W -X --check-hash-based-pycs",
+    r"uv|poetry": "-p --python -w --with --extra --group --package --project --env-file",
+    r"\w*sh": r"-\w*[oO]",
+    r"node|tsx|bun": "-r --require --import --loader --env-file -C --conditions",
+    r"java": "-cp -classpath --class-path --module-path --add-modules --add-opens --add-exports",
+    r"ruby|perl": "-I -r",
+    r"php": "-c -d",
+}
+"""The options of interpreters whose value is the next word, which is therefore not the script."""
 _LAUNCHER_WORD = re.compile(r"(?:.*/)?(?:env|timeout|nice|nohup|taskset|stdbuf)|-.*|\w+=.*|\d[\d.,-]*[smh]?")
 _CODE_SUFFIX = re.compile(
     r"\.(?:py[cz]?|[cm]?[jt]s|sh|bash|jar|java|kts|scala|groovy|clj|go|rb|ru|pl|php|lua|exs?|dll|csproj)"
@@ -65,9 +79,10 @@ def _find_scripts(words: Sequence[str], program: int, folder: Path) -> range:
     if not _INTERPRETER.fullmatch(name) or _is_own_program(words[program], folder):
         return range(0)
 
-    start = program + 1
-    while start < len(words) and _precedes_script(words[start]):
-        start += 1
+    start, interpreter = program + 1, name
+    while start < len(words) and _precedes_script(word := words[start]):
+        interpreter = word if _INTERPRETER.fullmatch(word) else interpreter
+        start += 2 if _takes_value(interpreter, word) else 1
     end = start + 1
     while name == "go" and end < len(words) and words[end].endswith(".go"):  # the files of one package
         end += 1
@@ -85,6 +100,17 @@ def _precedes_script(word: str) -> bool:
     """Return True for an interpreter's own words, as in `uv run python -u`."""
     is_option = word.startswith("-") and word not in ("-m", "--")
     return is_option or word == "run" or _INTERPRETER.fullmatch(word) is not None
+
+
+def _takes_value(interpreter: str, option: str) -> bool:
+    return any(
+        re.fullmatch(rf"(?:{names})[\d.]*", interpreter) and re.fullmatch(options.replace(" ", "|"), option)
+        for names, options in _OPTIONS_WITH_VALUE.items()
+    )
+
+
+def is_code_directory(directory: Path) -> bool:
+    return directory.match(str(CODE))
 
 
 def _is_code(path: Path) -> bool:
@@ -125,12 +151,13 @@ def list_copied_files(folder: Path, word: str, *, only_included: bool = False) -
 def copy_files(folder: Path, names: Iterable[str], directory: Path) -> None:
     """Copy files from `folder` to `directory`, unless an earlier start has done so. Raises `UserError`.
 
-    In a directory called `CODE`, each copy also gets links to the neighbours of its original.
+    In the directory `CODE`, each copy also gets links to the neighbours of its original.
     """
     for name in names:
         target = directory / name_copy(name)
         try:
-            if directory.name == CODE:
+            if is_code_directory(directory):
+                _link_parents(folder, directory)
                 _link_neighbours(folder, Path(os.path.normpath(name)), directory)
             if not os.path.lexists(target):
                 target.parent.mkdir(parents=True, exist_ok=True)
@@ -143,20 +170,34 @@ def copy_files(folder: Path, names: Iterable[str], directory: Path) -> None:
 def _link_neighbours(folder: Path, name: Path, directory: Path) -> None:
     """Fill each directory on the way to the copy of `name` with links, and leave that way itself free."""
     for step in [*reversed(name.parents[:-1]), name]:
-        parent = directory / name_copy(str(step.parent))
-        parent.mkdir(parents=True, exist_ok=True)
-        for neighbour in (folder / step.parent).absolute().iterdir():
-            is_cycle = directory.resolve().is_relative_to(neighbour.resolve())
-            if not is_cycle and not os.path.lexists(parent / neighbour.name):
-                (parent / neighbour.name).symlink_to(neighbour)
-
+        _link_entries((folder / step.parent).absolute(), directory / name_copy(str(step.parent)), directory)
         if (link := directory / name_copy(str(step))).is_symlink():
             link.unlink()
 
 
+def _link_parents(folder: Path, directory: Path) -> None:
+    """Fill the parents of `directory`, up to the top of `CODE`, with links to what those of `folder` hold."""
+    for original, parent in zip(
+        folder.resolve().parents[:-1], directory.parents[: len(CODE.parts) - 1], strict=False
+    ):
+        if not os.access(original, os.R_OK) or len([*original.iterdir()]) > MAX_LINKS:
+            break
+        directory.mkdir(parents=True, exist_ok=True)
+        _link_entries(original, parent, directory)
+
+
+def _link_entries(original: Path, parent: Path, directory: Path) -> None:
+    """Give `parent` a link to each entry of `original`, except one that leads back to `directory`."""
+    parent.mkdir(parents=True, exist_ok=True)
+    for entry in original.iterdir():
+        is_cycle = directory.resolve().is_relative_to(os.path.realpath(entry))
+        if not is_cycle and not os.path.lexists(parent / entry.name):
+            (parent / entry.name).symlink_to(entry)
+
+
 def remove_links(directory: Path) -> None:
     """Delete the links that `copy_files` made below `directory`, which a stored run must not keep."""
-    for parent, directories, files in os.walk(directory / CODE):
+    for parent, directories, files in os.walk(directory / CODE.parts[0]):
         for name in (*directories, *files):
             if (path := Path(parent, name)).is_symlink():
                 path.unlink()

@@ -9,7 +9,14 @@ from pathlib import Path
 
 from ...api.node_process import NodeFile
 from ...api.text.masking import has_file_secrets
-from ...files.command_files import CODE, MAX_CONFIG_BYTES, copy_files, name_copy, remove_links
+from ...files.command_files import (
+    CODE,
+    MAX_CONFIG_BYTES,
+    copy_files,
+    is_code_directory,
+    name_copy,
+    remove_links,
+)
 
 COPIES = "files"
 """The directory, beside a node's data directory, for the copies that do not belong into that."""
@@ -20,7 +27,7 @@ def give_copy(file: NodeFile, folder: Path, name: str, directory: Path) -> None:
     """Copy a file from `folder` to one of the node's directories, and note its origin."""
     with Path(file.events).with_name(INDEX).open("a") as index:
         place = "data" if directory.is_relative_to(file.data) else COPIES
-        copy = Path(place, CODE if directory.name == CODE else "", name_copy(name))
+        copy = Path(place, CODE if is_code_directory(directory) else "", name_copy(name))
         index.write(json.dumps([str(folder / name), str(copy)]) + "\n")
     copy_files(folder, [name], directory)
 

@@ -12,7 +12,7 @@ from chaos_harness.harness.adapters.single_file.commands import prepare_command
 from chaos_harness.harness.adapters.single_file.copies import remove_copies
 from chaos_harness.harness.adapters.single_file.node_info import StartingNode
 from chaos_harness.harness.drivers import command as drivers
-from chaos_harness.harness.files.command_files import locate_files
+from chaos_harness.harness.files.command_files import CODE, locate_files, remove_links
 from chaos_harness.harness.files.commands import find_attached_operators, split_words
 
 FILES = {
@@ -123,8 +123,24 @@ def test_code_in_several_directories_is_copied_and_not_linked(tmp_path):
         subprocess.run(drivers.prepare_command(command, project / "runs"), input=b"new\n", check=True)
 
     assert [(project / name).read_text() for name in ("a.lua", "lib/b.lua")] == ["mine\n"] * 2
-    assert (project / "runs/_code/lib/c.lua").read_text() == "mine\n"
-    assert not (project / "runs/_code/runs").exists()
+    assert (project / "runs" / CODE / "lib/c.lua").read_text() == "mine\n"
+    assert not (project / "runs" / CODE / "runs").exists()
+
+
+@pytest.mark.parametrize(
+    "command", ["python3 -B -W ignore serve.py", "python3 -B -m cProfile -o out serve.py"]
+)
+def test_script_imports_a_package_above_its_directory(tmp_path, command):
+    folder = tmp_path / "project/tests/chaos"
+    folder.mkdir(parents=True)
+    (tmp_path / "project/app.py").write_text("print('imported')")
+    (folder / "serve.py").write_text(
+        "import pathlib, sys\nsys.path.append(str(pathlib.Path(__file__).resolve().parents[2]))\nimport app"
+    )
+    words = drivers.prepare_command(drivers.anchor_command(command, folder), tmp_path / "runs")
+    assert subprocess.check_output(words, cwd=tmp_path, text=True) == "imported\n"
+    remove_links(tmp_path / "runs")
+    assert not any(path.is_symlink() for path in (tmp_path / "runs").rglob("*"))
 
 
 def test_run_keeps_only_the_copies_that_changed(run, tmp_path):
@@ -199,6 +215,13 @@ def test_variable_that_would_not_expand(run, word, error):
         ("env A=1 timeout 9 ./a.sh", True, False),
         ("python3 main", False, True),
         ("uv run python -u neighbour.py", False, False),
+        ("python3 -W ignore -X dev neighbour.py", False, False),
+        ("python3.12 -Wignore neighbour.py", False, False),
+        ("uv run --with redis python -W error neighbour.py", False, False),
+        ("bash -euo pipefail a.sh", False, False),
+        ("node --import tsx neighbour.py", False, False),
+        ("java -cp lib Server neighbour.py", False, True),
+        ("python3 -W ignore -m server neighbour.py", False, True),
         ("python3 -m server neighbour.py", False, True),
         ("server run neighbour.py", False, True),
         ("bin/node db", False, True),
