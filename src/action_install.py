@@ -2,6 +2,7 @@
 
 chaos gets a virtual environment of its own, which can also import the job's packages. If the suite imports
 the application, both must agree on each library, so the job's versions constrain the installation.
+Later steps of the job can import chaos in turn, after their own packages.
 """
 
 import os
@@ -19,6 +20,21 @@ from pathlib import Path
 COMMAND_KEYS = ("program", "command", "driver", "test", "check", "setup", "servers")
 """The keys whose Python files run in processes of their own."""
 INSTALLERS = ("chaos-harness", "pip", "setuptools", "wheel", "uv")
+CUSTOMIZATION = """\
+import os, site, sys
+
+if sys.prefix == {prefix!r}:
+    site.addsitedir({packages!r})
+
+# This module hides any other of its name, which must still run.
+sys.path[:] = [path for path in sys.path if path != os.path.dirname(__file__)]
+own = sys.modules.pop("sitecustomize")
+try:
+    import sitecustomize
+except ImportError:
+    sys.modules["sitecustomize"] = own
+"""
+"""Gives the job's Python the packages of chaos. On PYTHONPATH, they would hide the job's own."""
 
 
 def read_suite(name: str) -> Mapping[str, object]:
@@ -58,11 +74,50 @@ def pin_libraries() -> str:
     return "".join(f"{name}=={version}\n" for name, version in versions.items() if name not in INSTALLERS)
 
 
+def locate_packages(home: Path) -> Path:
+    return Path(sysconfig.get_path("purelib", "venv", {"base": str(home)}))
+
+
 def lend_packages(home: Path) -> None:
     """Let the environment at `home` import the job's packages, after its own."""
-    own = Path(sysconfig.get_path("purelib", "venv", {"base": str(home)}))
+    own = locate_packages(home)
     lent = [*site.getsitepackages(), *[site.getusersitepackages()] * bool(site.ENABLE_USER_SITE)]
     (own / "job.pth").write_text("".join(f"import site; site.addsitedir({path!r})\n" for path in lent))
+
+
+def offer_to_later_steps(home: Path) -> None:
+    """Let later steps run `chaos`, import it and use its pytest plugin, while `python` remains the job's."""
+    (commands := home / "commands").mkdir()
+    for name in ("chaos", "chaos-harness"):
+        (commands / name).symlink_to(home / "bin" / name)
+    with Path(os.environ["GITHUB_PATH"]).open("a") as paths:
+        print(commands, file=paths)
+
+    (hook := home / "imports").mkdir()
+    text = CUSTOMIZATION.format(prefix=sys.prefix, packages=str(locate_packages(home)))
+    (hook / "sitecustomize.py").write_text(text)
+    path = os.pathsep.join(
+        dict.fromkeys(filter(None, [str(hook), *os.getenv("PYTHONPATH", "").split(os.pathsep)]))
+    )
+
+    # pytest loads every plugin that it finds, so one that cannot be imported would break the job's own tests.
+    trial = [sys.executable, "-P", "-c", "from chaos_harness import run"]
+    if subprocess.run(
+        trial, env={**os.environ, "PYTHONPATH": path}, capture_output=True, check=False
+    ).returncode:
+        print(
+            "later steps can run `chaos`, but cannot import it, because the job's libraries conflict with it"
+        )
+    elif variables := os.getenv("GITHUB_ENV"):
+        with Path(variables).open("a") as file:
+            print(f"PYTHONPATH={path}", file=file)
+
+
+def run_pip(home: Path, *words: str | Path, advice: str = "") -> None:
+    command = [home / "bin/python", "-m", "pip", *words]
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    if done.returncode:
+        sys.exit(f"{done.stdout}\n::error::chaos could not be installed{advice}")
 
 
 def main() -> None:
@@ -74,29 +129,22 @@ def main() -> None:
 
     home = Path(os.environ["RUNNER_TEMP"], "chaos-environment")
     venv.create(home, with_pip=True, clear=True, symlinks=True)
+    # pip does not isolate a build from lent packages, which would hide those that the build needs.
+    run_pip(home, "wheel", "--no-deps", "--wheel-dir", home, os.environ["GITHUB_ACTION_PATH"])
     extras = ",".join(filter(None, ["ci", os.environ["EXTRAS"]]))
-    command = [home / "bin/python", "-m", "pip", "install", f"{os.environ['GITHUB_ACTION_PATH']}[{extras}]"]
+    wheel = f"{next(home.glob('*.whl'))}[{extras}]"
 
     if is_shared:
         print(f"chaos uses the job's libraries, because it imports {', '.join(imports) or 'the application'}")
         lend_packages(home)
         (home / "constraints.txt").write_text(pin_libraries())
-        command += ["--constraint", home / "constraints.txt"]
+        advice = ": change the libraries that conflict with it, or test the application as a process"
+        run_pip(home, "install", wheel, "--constraint", home / "constraints.txt", advice=advice)
     else:
         print("chaos uses its own libraries: if the suite imports your code, set imports-application to true")
-
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    if done.returncode:
-        advice = ": change the libraries that conflict with it, or test the application as a process"
-        sys.exit(f"{done.stdout}\n::error::chaos could not be installed{advice * is_shared}")
-    lend_packages(home)
-
-    # Later steps find chaos, but `python` remains the job's.
-    (commands := home / "commands").mkdir()
-    for name in ("chaos", "chaos-harness"):
-        (commands / name).symlink_to(home / "bin" / name)
-    with Path(os.environ["GITHUB_PATH"]).open("a") as paths:
-        print(commands, file=paths)
+        run_pip(home, "install", wheel)
+        lend_packages(home)
+    offer_to_later_steps(home)
 
 
 if __name__ == "__main__":

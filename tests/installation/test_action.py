@@ -46,6 +46,7 @@ class Job:
             "GITHUB_ACTIONS": "true",
             "GITHUB_ACTION_PATH": str(installed.checkout),
             "GITHUB_PATH": str(directory / "path"),
+            "GITHUB_ENV": str(directory / "variables"),
             "GITHUB_OUTPUT": str(self.output),
             "GITHUB_STEP_SUMMARY": str(directory / "step-summary.md"),
             "RUNNER_TEMP": str(directory),
@@ -135,7 +136,12 @@ def test_suite_that_imports_the_users_code_is_recognized(suite, is_imported):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("library", "is_imported", "works"),
-    [("click==8.0.4", "", True), ("click==8.0.4", "true", False), ("click==8.1.3", "true", True)],
+    [
+        ("click==8.0.4", "", True),
+        ("click==8.0.4", "true", False),
+        ("click==8.1.3", "true", True),
+        ("packaging==24.1", "true", True),
+    ],
 )
 def test_action_installs_chaos_and_keeps_the_libraries_of_the_job(tmp_path, library, is_imported, works):
     subprocess.run([sys.executable, "-m", "venv", tmp_path / "venv"], check=True)
@@ -153,6 +159,15 @@ def test_action_installs_chaos_and_keeps_the_libraries_of_the_job(tmp_path, libr
         return
     commands = Path((tmp_path / "path").read_text().strip())
     own = Installed(commands.with_name("bin"), tmp_path, ROOT)
-    program = "import junitparser, nats, importlib.metadata as m; print('click==' + m.version('click'))"
+    name = library.partition("==")[0]
+    program = f"import junitparser, nats, importlib.metadata as m; print('{name}==' + m.version('{name}'))"
     assert (own.run("python", "-c", program, cwd=tmp_path).strip() == library) == bool(is_imported)
     assert "exactly-once" in own.run(commands / "chaos-harness", "list", "checkers", cwd=tmp_path)
+
+    # A later step imports chaos and has its pytest plugin, but keeps the libraries of the job.
+    variables = dict(line.split("=", 1) for line in (tmp_path / "variables").read_text().splitlines())
+    later = f"from chaos_harness import run; {program}; print(*m.entry_points(group='pytest11').names)"
+    output = subprocess.check_output(
+        [job.bin / "python", "-c", later], env=variables, cwd=tmp_path, text=True
+    )
+    assert output.split()[0] == library and "chaos" in output
