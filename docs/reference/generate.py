@@ -313,7 +313,14 @@ OTHER_NAMES = """\
 ### The names of other products
 
 chaos accepts these names of librdkafka, Kafka and Cassandra, and converts their units and values. For any
-other setting of those products, it reports that the setting is not modelled."""
+other setting of those products, it reports that the setting is not modelled.
+
+If you give two names for one setting, the product's precedence applies in any order: a topic's setting
+overrides the broker's, milliseconds override minutes and hours, and the level of reads or writes overrides
+`consistency`. Of librdkafka's aliases, the later one applies. Any other pair must agree.
+`enable.auto.commit=false` keeps a manual `group.policy`. A row of a sweep always overrides the rest.
+
+A setting that is a time also accepts a duration, as in `request.timeout.ms=5s`."""
 
 
 def _render_settings() -> str:

@@ -6,6 +6,7 @@ drives validation, `--help`, the report's list of non-default settings, and the 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
@@ -13,6 +14,7 @@ import msgspec
 
 from .errors import UserError, make_unknown_name_error
 from .text.other_names import suggest_name
+from .text.quantities import HOUR_MS, MINUTE_MS, SECOND_MS, convert_duration
 
 Kind = Literal["int", "float", "bool", "str"]
 Value = int | float | bool | str
@@ -20,6 +22,8 @@ ANY = "any"
 """The value that requests a random choice based on the seed, for a setting with `varies` or for
 `--nemesis`.
 """
+_UNITS_MS = {"ms": 1, "milliseconds": 1, "seconds": SECOND_MS, "minutes": MINUTE_MS, "hours": HOUR_MS}
+"""The last words of the names of times."""
 
 
 class Usage(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,6 +78,8 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     """The value that turns off an optional behaviour of a workload, which a search uses to avoid a bug."""
     ignored: tuple[Ignored, ...] = ()
     """The cases in which a user who gives this setting is warned that it has no effect."""
+    unit_ms: int = 0
+    """The unit of a time whose name does not end in it, so that it accepts a duration such as `5s` too."""
     is_protocol: bool = False
     """True if it selects a protocol. A run with another one than the modelled product's offers that too."""
 
@@ -90,7 +96,12 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
         return config.get(self.name, self.default)
 
     def normalize(self, text: str | Value) -> str | Value:
-        """Return the choice that `text` spells, regardless of case and spaces, or else `text`."""
+        """Return the choice that `text` spells, regardless of case and spaces, or the number that a duration
+        stands for, or else `text`.
+        """
+        if isinstance(text, str) and self.kind in ("int", "float"):
+            unit_ms = self.unit_ms or _UNITS_MS.get(re.split("[-._]", self.name)[-1])
+            text = convert_duration(text, unit_ms) if unit_ms else text
         if str(text) in self.choices:
             return text
         spellings = (*zip(self.choices, self.choices, strict=True), *self.synonyms)
@@ -169,6 +180,7 @@ class Scope(msgspec.Struct, frozen=True):
         synonyms: Mapping[str, str] | None = None,
         off: Value | None = None,
         ignored: tuple[Ignored, ...] = (),
+        unit_ms: int = 0,
         is_protocol: bool = False,
     ) -> Setting:
         return Setting(
@@ -183,6 +195,7 @@ class Scope(msgspec.Struct, frozen=True):
             synonyms=tuple((synonyms or {}).items()),
             off=off,
             ignored=ignored,
+            unit_ms=unit_ms,
             is_protocol=is_protocol,
         )
 

@@ -22,6 +22,7 @@ from ..api.generators import UNTHROTTLED
 from ..api.probes import omits_probes
 from ..api.schedule import Schedule
 from ..api.spec import Field, OptionInfo, Spec, copy_as_base_spec_class, list_user_settable_spec_fields
+from ..api.text.product_settings import order_by_precedence
 from ..drivers.command import anchor_command
 from ..run.planning.config_parsing import (
     convert_config_data_to_type,
@@ -155,7 +156,17 @@ def parse_test_options(
             is_field_name = plain == field.name.replace("_", "-")
             parsed = _parse_option_value(field, value, place, is_field_name, folder)
             found[field.name] = convert_config_data_to_type(parsed, field.type, place)
+            if field.name == "settings":
+                found[field.name] = order_settings(found[field.name], place)
     return found
+
+
+def order_settings(settings: Mapping[str, Any], place: str) -> dict[str, Any]:
+    """Return settings that were given together, in the order in which their product would apply them."""
+    try:
+        return order_by_precedence(settings)
+    except ValueError as error:
+        raise UserError(f"{place}: {error}") from None
 
 
 def _parse_option_value(field: Field, value: Any, place: str, is_field_name: bool, folder: Path) -> Any:

@@ -12,10 +12,12 @@ from typing import Any, TypeVar
 import msgspec
 
 from ..api import registry
+from ..api.config.profiles import merge_profile_with_user_settings
 from ..api.errors import UserError
 from ..api.front_end import Resolution as Resolution
 from ..api.settings import format_setting_value
 from ..api.text.product_settings import list_equivalents, translate_setting, translate_settings
+from ..api.text.quantities import convert_duration
 from ..run.planning.overtime import DEFAULT_MS, OVERTIME, gets_default_overtime
 from ..run.planning.plan import get_pace, list_declared_settings
 from .conditions import GateTest
@@ -63,6 +65,7 @@ def build_test_from_user_options(
         choices = list(compatible_defaults(test, fields))
         test = msgspec.structs.replace(test, **{field: value for field, value, _ in choices})
         test, translations = _translate_settings(test)
+        test = _convert_durations(test)
         warnings += describe_ineffective_options(test, fields)
         time_factor = 1.0 if "time_limit_ms" in fields or not fields["settings"] else get_pace(test).time
     except UserError as error:
@@ -86,9 +89,31 @@ def _translate_settings(test: T) -> tuple[T, list[str]]:
         return test, []
     system, workload = registry.load("systems", test.system), registry.load("workloads", test.workload)
     declared = {setting.name for setting in list_declared_settings(system, workload)}
+    profile = merge_profile_with_user_settings(test.profile, {}, test.system, system, workload)
+    settings = translate_settings(test.settings, declared, profile)
+
     lines = []
     for name, value in test.settings.items():
-        if name not in (ours := translate_setting(name, value, declared)):
-            pairs = " and ".join(map("=".join, ours.items()))
-            lines.append(f"using {pairs} for {name}={format_setting_value(value)}")
-    return msgspec.structs.replace(test, settings=translate_settings(test.settings, declared)), lines
+        ours, given = (
+            translate_setting(name, value, declared, settings),
+            f"{name}={format_setting_value(value)}",
+        )
+        pairs = " and ".join(f"{key}={format_setting_value(settings[key])}" for key in ours)
+        if any(format_setting_value(ours[key]) != format_setting_value(settings[key]) for key in ours):
+            lines.append(f"using {pairs}, because another name takes precedence over {given}")
+        elif name not in ours:
+            lines.append(f"using {pairs} for {given}")
+    return msgspec.structs.replace(test, settings=settings), lines
+
+
+def _convert_durations(test: T) -> T:
+    """Return the test with numbers for durations such as `5s`, because commands compute with its settings."""
+    durations = {
+        name for name, value in test.settings.items() if convert_duration(str(value), 1) != str(value)
+    }
+    if not durations:
+        return test
+    system, workload = registry.load("systems", test.system), registry.load("workloads", test.workload)
+    times = (each for each in list_declared_settings(system, workload) if each.name in durations)
+    numbers = {each.name: each.normalize(test.settings[each.name]) for each in times}
+    return msgspec.structs.replace(test, settings=test.settings | numbers)

@@ -10,6 +10,7 @@ from typing import Any
 
 from ...harness.api.text.versions import Version
 from .releases import RELEASES
+from .settings import get_min_isr
 
 
 def describe_guarantee(config: Mapping[str, Any], release: Version | None = None) -> str:
@@ -46,7 +47,7 @@ def _describe_loss(config: Mapping[str, Any], differences: frozenset[str]) -> st
 
 
 def _describe_settings(config: Mapping[str, Any], differences: frozenset[str]) -> str:
-    losses = config["min.insync.replicas"] - 1
+    losses = get_min_isr(config) - 1
     if int(config["log.flush.interval.messages"]) == 1:
         durability = "no acknowledged record is lost to crashes or power loss"
     elif config["eligible.leader.replicas.version"] < 1 or losses == 0 or "last-known-leader" in differences:

@@ -21,6 +21,7 @@ from ...harness.api.system import ClusterView, System
 from ...harness.api.topology import Topology
 from ..clients.kafka.delivery_defaults import choose_delivery_defaults
 from ..clients.kafka.request_faults import choose_request_defaults, validate_request_types
+from ..clients.kafka.settings import validate_in_flight
 from ..clients.kafka.wire.error_injection import KafkaErrorInjector
 from ..clients.kafka.wire.request_matching import REQUEST_MATCHERS
 from .catalogue import HAZARDS
@@ -86,6 +87,7 @@ class KafkaSystem(System):
         check_versions("aiokafka", "kio")
         validate_request_types(config)
         validate_zones(topology, config)
+        validate_in_flight(config)
         brokers = len(topology.with_role("broker"))
         factor = config["replication.factor"]
         min_isr = config["min.insync.replicas"]
@@ -94,10 +96,11 @@ class KafkaSystem(System):
                 f"replication.factor={factor} exceeds the number of brokers ({brokers}): "
                 f"pass --nodes {factor} or --set replication.factor={brokers}"
             )
-        if min_isr > factor:
+        release, capping = self.get_release(config), RELEASES.get_first_with("capped-min-isr")
+        if min_isr > factor and release is not None and release < capping:
             raise UserError(
-                f"min.insync.replicas={min_isr} can never be met with replication.factor={factor}: "
-                f"pass --set min.insync.replicas={factor} or less"
+                f"min.insync.replicas={min_isr} can never be met with replication.factor={factor} "
+                f"before Kafka {capping}: pass --set min.insync.replicas={factor} or less"
             )
         if config["broker.heartbeat.interval.ms"] >= config["broker.session.timeout.ms"]:
             raise UserError(

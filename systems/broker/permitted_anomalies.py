@@ -13,6 +13,7 @@ from ...harness.api.permitted_anomalies import Cost, Strain
 from ...harness.api.results import Blame
 from ...harness.api.text.quantities import DAY_MS
 from ..clients.kafka.guarantees import list_consumer_costs, list_isolation_costs, list_producer_costs
+from .settings import get_min_isr
 
 REPLICATED_DATA_LOSS = (Cause.GONE, "lso-stuck", "consumer-stuck")
 """The anomalies permitted if even acks=all writes can be lost, which includes the coordinators' logs."""
@@ -61,7 +62,7 @@ def _unsafe_replication(config: Mapping[str, Any], strain: Strain) -> Iterator[C
             yield Cost(setting, config[setting], safe, REPLICATED_DATA_LOSS, needs_data_loss=True)
     # Without fsync, a record survives only if fewer than min.insync.replicas brokers lose power at once.
     flush = int(config["log.flush.interval.messages"])
-    if flush != 1 and strain.without_power >= int(config["min.insync.replicas"]):
+    if flush != 1 and strain.without_power >= get_min_isr(config):
         yield Cost("log.flush.interval.messages", flush, 1, REPLICATED_DATA_LOSS)
 
 

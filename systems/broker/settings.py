@@ -7,6 +7,7 @@ replaces them with Kafka's.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from ...harness.api.settings import Ignored, Scope, Setting, Value, ignored_unless
 from ..clients.kafka.settings import CLIENT_SETTINGS
@@ -216,6 +217,12 @@ BROKER: tuple[Setting, ...] = (
         "Minimum number of in-sync replicas required to accept acks=all writes and to "
         "advance the high watermark.",
         minimum=1,
+        ignored=(
+            Ignored(
+                "above replication.factor, which Kafka then uses as the minimum",
+                lambda usage: usage.config["min.insync.replicas"] > usage.config["replication.factor"],
+            ),
+        ),
     ),
     topic(
         "unclean.leader.election.enable",
@@ -474,3 +481,8 @@ AS_KAFKA: Mapping[str, Value] = {
     "quota.request.percentage.default": 0.0,
 }
 """Settings that Apache Kafka does not have, with the values that come closest to its behavior."""
+
+
+def get_min_isr(config: Mapping[str, Any]) -> int:
+    """Return `min.insync.replicas` as Kafka applies it, which is at most the replication factor."""
+    return min(int(config["min.insync.replicas"]), int(config["replication.factor"]))

@@ -33,12 +33,13 @@ HOST = "harness"
 """The client host name that the harness uses for its own requests."""
 
 SETTINGS: tuple[Setting, ...] = (
-    member("heartbeat-interval", 100, "Milliseconds between a leader's heartbeats", minimum=10),
+    member("heartbeat-interval", 100, "Milliseconds between a leader's heartbeats", minimum=10, unit_ms=1),
     member(
         "election-timeout",
         1_000,
         "Milliseconds without a heartbeat before a follower starts an election",
         minimum=50,
+        unit_ms=1,
     ),
     member("snapshot-count", 100_000, "Log entries after which a member writes a snapshot", minimum=1),
     CATCH_UP_ENTRIES,

@@ -52,7 +52,11 @@ SETTINGS: tuple[Setting, ...] = (
         choices=("none", "any"),
     ),
     server(
-        "recovery_min_apply_delay", 0, "Milliseconds by which the standby delays applying changes", minimum=0
+        "recovery_min_apply_delay",
+        0,
+        "Milliseconds by which the standby delays applying changes",
+        minimum=0,
+        unit_ms=1,
     ),
 )
 

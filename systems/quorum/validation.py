@@ -51,7 +51,7 @@ def validate_settings(topology: Topology, config: Mapping[str, Any]) -> None:
         if r + w <= n:
             raise UserError(
                 f"conflict=abd needs overlapping quorums (R + W > N), but R={r}, W={w} and N={n}: "
-                "raise read.quorum or write.quorum, or let the last write win with --set conflict=lww"
+                "add --set conflict=lww, with which the last write wins as in Cassandra, or raise R or W"
             )
 
 

@@ -30,7 +30,11 @@ SERVER_SETTINGS = (
         choices=("ignore", "autoheal", "pause_minority"),
     ),
     server(
-        "net_ticktime", 5, "Seconds without a response after which a node considers a peer dead", minimum=1
+        "net_ticktime",
+        5,
+        "Seconds without a response after which a node considers a peer dead",
+        minimum=1,
+        unit_ms=1_000,
     ),
 )
 

@@ -62,8 +62,15 @@ SETTINGS: tuple[Setting, ...] = (
         10,
         "Seconds without an acknowledgement after which a replica does not count for min-replicas-to-write",
         minimum=1,
+        unit_ms=1_000,
     ),
-    server("repl-timeout", 60, "Seconds after which an unresponsive replication link is closed", minimum=2),
+    server(
+        "repl-timeout",
+        60,
+        "Seconds after which an unresponsive replication link is closed",
+        minimum=2,
+        unit_ms=1_000,
+    ),
     sentinel(
         "down-after-milliseconds",
         1_000,
@@ -76,6 +83,7 @@ SETTINGS: tuple[Setting, ...] = (
         "Failover timeout in milliseconds, as in sentinel.conf; "
         "a failed failover is retried after twice this time",
         minimum=1_000,
+        unit_ms=1,
     ),
     WAIT,
     *CLIENT_SETTINGS,

@@ -41,7 +41,10 @@ def refused(run: Result, *sentences: str) -> None:
         ("test --set acks=2", "expected one of 0, 1, all"),
         ("test --bug generation-not-fence", "did you mean 'generation-not-fenced'?"),
         ("test --expect lost-writ", "did you mean 'lost-write'?"),
-        ("test --set min.insync.replicas=4", "pass --set min.insync.replicas=3 or less"),
+        (
+            "test --set min.insync.replicas=4 --set kafka.version=3.6",
+            "pass --set min.insync.replicas=3 or less",
+        ),
         ("test --nodes 2", "pass --nodes 3 or --set replication.factor=2"),
         ("test --nodes 5 --set replication.factor=6", "pass --nodes 6"),
         ("test --set broker.heartbeat.interval.ms=4000", "or every broker is fenced"),
@@ -178,7 +181,7 @@ def test_a_full_disk_keeps_what_was_recorded(tmp_path: Path) -> None:
 
 
 def test_debug_shows_the_traceback() -> None:
-    run = call("test", "--set", "min.insync.replicas=4", "--debug")
+    run = call("test", "--set", "replication.factor=4", "--debug")
     assert run.exit_code == 2
     assert "Traceback" in run.stderr
-    assert run.stderr.splitlines()[-1].startswith("chaos: min.insync.replicas=4")
+    assert run.stderr.splitlines()[-1].startswith("chaos: replication.factor=4")

@@ -64,7 +64,7 @@ class Produce(OneTopic, ReadsLogBack):
             name="produce.batch.records",
             default=0,
             doc="Number of records per send operation. 0 means max.in.flight.requests.per.connection "
-            "records, each in a request of its own",
+            "records, up to 20, each in a request of its own",
             scope="workload",
             minimum=0,
             maximum=1_000,

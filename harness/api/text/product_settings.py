@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import difflib
+import itertools
 import re
 import tomllib
 from collections.abc import Collection, Mapping
@@ -15,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from .quantities import parse_duration
+from .quantities import convert_duration
 
 _OWNERS = {
     "producer": "Kafka's producer",
@@ -47,16 +48,23 @@ class Equivalent(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     sets: tuple[str, ...]
     values: dict[str, str] = {}
     unit_ms: int = 0
+    rank: int = 0
+    keeps: dict[str, tuple[str, ...]] = {}
 
-    def convert(self, value: object) -> str:
-        """Return the value for our settings. An invalid one stays as it is, for them to reject."""
-        text = str(value).lower() if isinstance(value, bool) else str(value)
+    def convert(self, value: object, current: object = None) -> str:
+        """Return the value for our settings, given their `current` one. An invalid value stays as it is, for
+        them to reject.
+        """
+        text = _format(value)
+        if _format(current).lower() in self.keeps.get(text.lower(), ()):
+            return _format(current)
         if not self.unit_ms:
             return self.values.get(text.lower(), self.values.get("*", text))
-        if text.isdecimal():
-            return str(int(text) * self.unit_ms)
-        duration_ms = parse_duration(text)
-        return text if duration_ms is None else str(duration_ms)
+        return str(int(text) * self.unit_ms) if text.isdecimal() else convert_duration(text, 1)
+
+
+def _format(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 @cache
@@ -90,18 +98,50 @@ def list_equivalents(name: str) -> tuple[str, ...]:
     return equivalent.sets if equivalent else ()
 
 
-def translate_setting(name: str, value: Any, declared: Collection[str]) -> dict[str, Any]:
-    """Return the `declared` settings that this one stands for, or else the setting itself."""
+def translate_setting(
+    name: str, value: Any, declared: Collection[str], current: Mapping[str, Any] = {}
+) -> dict[str, Any]:
+    """Return the `declared` settings that this one stands for, or else the setting itself. `current` has the
+    values that they have so far.
+    """
     ours = [] if name in declared else [other for other in list_equivalents(name) if other in declared]
-    return dict.fromkeys(ours, load_equivalents()[name].convert(value)) if ours else {name: value}
+    return {each: load_equivalents()[name].convert(value, current.get(each)) for each in ours} or {
+        name: value
+    }
 
 
-def translate_settings(given: Mapping[str, Any], declared: Collection[str]) -> dict[str, Any]:
-    """Return the settings under our names. Of two that mean the same, the later one applies."""
+def translate_settings(
+    given: Mapping[str, Any], declared: Collection[str], profile: Mapping[str, Any] = {}
+) -> dict[str, Any]:
+    """Return the settings under our names. Of two that mean the same, the later one applies, as a row of a
+    sweep overrides the rest. `order_by_precedence` decides between those that were given together.
+    """
     translated: dict[str, Any] = {}
     for name, value in given.items():
-        translated |= translate_setting(name, value, declared)
+        translated |= translate_setting(name, value, declared, {**profile, **translated})
     return translated
+
+
+def order_by_precedence(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings in an order in which, of two names for one setting, the one that the product would
+    apply comes later. Raises ValueError if two contradict each other and neither takes precedence.
+    """
+    if not any(map(list_equivalents, given)):
+        return dict(given)
+    rows = {name: load_equivalents().get(name, Equivalent((name,))) for name in given}
+    rivals = [
+        pair for pair in itertools.combinations(given, 2) if {*rows[pair[0]].sets} & {*rows[pair[1]].sets}
+    ]
+    for first, second in rivals:
+        one, other = rows[first], rows[second]
+        values = (one.convert(given[first], given[second]), other.convert(given[second], given[first]))
+        is_ordered = one.rank != other.rank or not {first, second}.isdisjoint(load_equivalents("librdkafka"))
+        if not is_ordered and len({convert_duration(value, 1).lower() for value in values}) > 1:
+            raise ValueError(
+                f"{first}={_format(given[first])} contradicts {second}={_format(given[second])}, "
+                "which is the same setting: remove one of them"
+            )
+    return dict(sorted(given.items(), key=lambda item: rows[item[0]].rank)) if rivals else dict(given)
 
 
 def explain_unknown_setting(given: str, known: Collection[str]) -> str:

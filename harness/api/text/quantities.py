@@ -22,6 +22,19 @@ SIZE_FORM = "a size with kB, MB, GB or TB"
 RATE_FORM = f"{SIZE_FORM} per s, m, h or d, as in 2MB/s"
 
 _DURATION_UNITS = {"ms": 1, "s": SECOND_MS, "m": MINUTE_MS, "h": HOUR_MS, "d": DAY_MS, "w": 7 * DAY_MS}
+_SPELLED_UNITS = {
+    word + plural: _DURATION_UNITS[unit]
+    for unit, words in (
+        ("ms", "milli millisecond"),
+        ("s", "second"),
+        ("m", "minute"),
+        ("h", "hour"),
+        ("d", "day"),
+    )
+    for word in words.split()
+    for plural in ("", "s")
+}
+"""The units as in HOCON, the format of the settings of Cassandra's Java driver."""
 # The limit on the digits keeps every result within the range of a float.
 _QUANTITY = re.compile(r"(\d{1,100}(?:\.\d+)?)\s*([A-Za-z]*)")
 
@@ -31,6 +44,18 @@ def parse_duration(text: str, default_unit: str = "") -> int | None:
     without a unit is valid only with a `default_unit`.
     """
     return _parse(text, _DURATION_UNITS, default_unit)
+
+
+def convert_duration(text: str, unit_ms: int) -> str:
+    """Return a setting's value such as `5s`, `-8d` or `2 seconds` as a plain number of `unit_ms`. Any other
+    text stays as it is.
+    """
+    units = _DURATION_UNITS | _SPELLED_UNITS
+    match = _QUANTITY.fullmatch(text.strip().removeprefix("-"))
+    if match is None or match[2] not in units:
+        return text
+    number = Decimal(match[1]) * units[match[2]] / unit_ms
+    return f"{'-' * text.strip().startswith('-')}{number.normalize():f}"
 
 
 def parse_size(text: str) -> int | None:

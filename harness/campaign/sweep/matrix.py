@@ -26,7 +26,7 @@ from ...run.planning.config_parsing import convert_config_data_to_type, parse_du
 from ...run.planning.plan import resolve_plan
 from ...run.secrets import mask_secrets_in_spec
 from ..coverage import required_situations
-from ..definition import AtLeastOne, TestDefinition, apply_options_to_test, parse_test_options
+from ..definition import AtLeastOne, TestDefinition, apply_options_to_test, order_settings, parse_test_options
 from ..expect import parse_expected_anomalies
 from .answer import validate_answer
 from .failures import SEEDS, apply_failure, find_failure
@@ -428,7 +428,9 @@ def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
     return tuple(
         Row(
             name=", ".join(f"{k}={v}" for k, v in zip(keys, values, strict=True)) or DEFAULT_ROW,
-            settings={k: v for k, v in zip(keys, values, strict=True) if v != "default"},
+            settings=order_settings(
+                {k: v for k, v in zip(keys, values, strict=True) if v != "default"}, "--vary"
+            ),
         )
         for values in itertools.product(*vary.values())
     )

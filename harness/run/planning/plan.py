@@ -196,7 +196,8 @@ def _resolve_options(
 ) -> tuple[Spec, _Options]:
     """Return `spec` with its rate and normalized settings, and the options with every default filled in."""
     declared = list_declared_settings(system, workload)
-    given = _normalize_settings(spec.settings, declared)
+    profile = merge_profile_with_user_settings(spec.profile, {}, spec.system, system, workload)
+    given = _normalize_settings(spec.settings, declared, profile)
     spec = msgspec.structs.replace(spec, settings=dict(given))
     if driver is None and system.accepts_driver:
         declared = _without_driver_settings(declared, given)
@@ -222,9 +223,11 @@ def _resolve_options(
     return spec, _Options(given, drawn, config, expanded, concurrency)
 
 
-def _normalize_settings(given: Mapping[str, Any], declared: tuple[Setting, ...]) -> dict[str, Any]:
+def _normalize_settings(
+    given: Mapping[str, Any], declared: tuple[Setting, ...], profile: Mapping[str, Any]
+) -> dict[str, Any]:
     """Return the settings with chaos's names and spellings, because defaults depend on unparsed values."""
-    settings = translate_settings(given, {setting.name for setting in declared})
+    settings = translate_settings(given, {setting.name for setting in declared}, profile)
     return settings | {s.name: s.normalize(settings[s.name]) for s in declared if s.name in settings}
 
 

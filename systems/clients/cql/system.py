@@ -18,8 +18,17 @@ from ....harness.api.topology import Topology
 client, table = Scope("client"), Scope("table")
 ANSWER_MS = 2_000
 GC_GRACE_S = 864_000
-LEVELS = {"ONE": 1, "TWO": 2, "QUORUM": 2, "ALL": 3}
-"""The number of replicas, out of three, that each consistency level requires."""
+LEVELS = {
+    "ONE": 1,
+    "TWO": 2,
+    "THREE": 3,
+    "QUORUM": 2,
+    "ALL": 3,
+    "LOCAL_ONE": 1,
+    "LOCAL_QUORUM": 2,
+    "EACH_QUORUM": 2,
+}
+"""The number of replicas, out of three in one data center, that each consistency level requires."""
 REGISTER_CAPABILITIES = frozenset({"key-value", "compare-and-set"})
 REPEATED_WRITE_ANOMALIES = (Cause.REPEATED, Cause.STALE_COPY)
 """A write that is applied again brings back an old value, which readers cannot tell from a stale replica."""

@@ -57,7 +57,9 @@ from .settings import (
     DETECT_TRUNCATION,
     ENFORCES_TIMEOUT,
     GIVES_UP,
+    IN_FLIGHT,
     MAX_BACKOFF,
+    MOST_IN_FLIGHT_IN_ORDER,
 )
 
 CREATE_TOPIC_TIMEOUT_S = 60.0
@@ -215,10 +217,13 @@ class AiokafkaLog:
             # If the system under test has this setting, use it in place of the cluster's finalized feature
             # level.
             version = int(config.get("transaction.version", 2))
+            # A broker remembers only so many batches, so it could not recognize the retry of an older one.
+            is_idempotent = options["enable_idempotence"] or transactional_id is not None
+            limit = MOST_IN_FLIGHT_IN_ORDER if is_idempotent else config[IN_FLIGHT]
             library = partial(
                 self._create_extended_producer,
                 transaction_version=version,
-                most_in_flight=config["max.in.flight.requests.per.connection"],
+                most_in_flight=min(config[IN_FLIGHT], limit),
                 adds_all_partitions=config["transaction.add.partitions"] == "all",
                 negotiates_init=self.negotiates_init,
                 limits=self._choose_delivery_limits(),

@@ -8,9 +8,13 @@ Settings that aiokafka lacks are emulated if they affect correctness: `retries`,
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from msgspec.structs import replace
 
 from ....harness.api.config.log_settings import AWAITS_BROKER, ISOLATION_LEVEL, TRANSACTION_TIMEOUT
+from ....harness.api.errors import UserError
 from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
 from ....harness.api.sites import CLIENT_RACK
 
@@ -23,6 +27,8 @@ COOPERATIVE = "cooperative-sticky"
 DETECT_TRUNCATION = "detect.truncation"
 MOST_IN_FLIGHT_IN_ORDER = 5
 """Number of recent batches per producer among which a broker can detect a retry."""
+INFINITE_MS = str(2**31 - 1)
+IN_FLIGHT = "max.in.flight.requests.per.connection"
 GIVES_UP = "producer.gives.up"
 ENFORCES_TIMEOUT = "delivery.timeout.enforced"
 MAX_BACKOFF = "retry.backoff.max.ms"
@@ -37,6 +43,18 @@ _LIBRDKAFKA_RESETS = {
 }
 _ASSIGNING_WORKLOADS = ("fanout", "sink", "slow-consumer")
 """They commit offsets for a group, but assign their own partitions."""
+
+
+def validate_in_flight(config: Mapping[str, Any]) -> None:
+    if (
+        config[IN_FLIGHT] > MOST_IN_FLIGHT_IN_ORDER
+        and config["enable.idempotence"]
+        and config["acks"] == "all"
+    ):
+        raise UserError(
+            f"{IN_FLIGHT}={config[IN_FLIGHT]}: an idempotent producer allows at most "
+            f"{MOST_IN_FLIGHT_IN_ORDER}: lower it, or pass --set enable.idempotence=false"
+        )
 
 
 def _has_transactions(usage: Usage) -> bool:
@@ -92,8 +110,9 @@ DELIVERY_TIMEOUT = producer(
     "delivery.timeout.ms",
     15_000,
     "time after which a send fails with an unknown outcome; the Java client rejects a value below "
-    "request.timeout.ms + linger.ms, whereas librdkafka and chaos accept it",
+    "request.timeout.ms + linger.ms, whereas librdkafka and chaos accept it; 0 is infinite",
     minimum=1,
+    synonyms={"0": INFINITE_MS},
     ignored=(
         _PLAIN_IDEMPOTENT,
         Ignored(
@@ -199,12 +218,11 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         varies=(200, 16_384),
     ),
     producer(
-        "max.in.flight.requests.per.connection",
+        IN_FLIGHT,
         1,
-        "maximum concurrent produce requests per broker; without idempotence, "
+        "maximum concurrent produce requests per broker, at most 5 with idempotence; without idempotence, "
         "more than 1 may reorder retried batches (the `aiokafka-plain` client always sends one at a time)",
         minimum=1,
-        maximum=MOST_IN_FLIGHT_IN_ORDER,
         ignored=(_PLAIN, _DRIVER_DEFAULTS),
     ),
     producer(
@@ -342,8 +360,9 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
     consumer(
         "metadata.max.age.ms",
         60_000,
-        "how often a client refreshes its cluster metadata if no error forces a refresh",
+        "how often a client refreshes its cluster metadata if no error forces a refresh; -1 is never",
         minimum=1,
+        synonyms={"-1": INFINITE_MS},
     ),
     producer(
         "metadata.recovery.strategy",

@@ -24,12 +24,14 @@ from ....harness.api.generators import Context, Stateless
 from ....harness.api.workload import Completion, Invocation, fail, info, ok
 from .records import PROGRAMMING_ERRORS, describe_error, parse_topic_partition_name
 
+MAX_REQUESTS_OF_SEND = 20
 SPACING_MS = 0.2
 """Enough time for a producer to send a request, and too little for the response to arrive."""
 
 
 def get_requests_in_flight(config: Mapping[str, Any]) -> int:
-    return int(config.get("max.in.flight.requests.per.connection", 1))
+    """Return how many requests a send keeps in flight. librdkafka allows a million, which none could fill."""
+    return min(int(config.get("max.in.flight.requests.per.connection", 1)), MAX_REQUESTS_OF_SEND)
 
 
 def get_request_spacing_ms(config: Mapping[str, Any]) -> float:

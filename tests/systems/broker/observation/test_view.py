@@ -78,7 +78,7 @@ def test_situations_count_changes() -> None:
 @pytest.mark.parametrize(
     ("given", "word"),
     [
-        ({"min.insync.replicas": 4}, "min.insync.replicas=4"),
+        ({"min.insync.replicas": 4, "kafka.version": "3.6"}, "min.insync.replicas=4"),
         ({"replication.factor": 5}, "--nodes 5"),
         ({"broker.heartbeat.interval.ms": 5000}, "broker.heartbeat.interval.ms=5000"),
         ({"broker.heartbeat.interval.ms": 1600}, "without a lease"),
