@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.cluster import Backend as Backend
     from chaos_harness.harness.api.cluster import Cluster as Cluster
     from chaos_harness.harness.api.cluster import Evidence as Evidence
+    from chaos_harness.harness.api.config.load_defaults import RealDefaults as RealDefaults
     from chaos_harness.harness.api.durations import Pace as Pace
     from chaos_harness.harness.api.errors import UserError as UserError
     from chaos_harness.harness.api.events import Event as Event
@@ -40,12 +41,16 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.events import Holds as Holds
     from chaos_harness.harness.api.events import Ignores as Ignores
     from chaos_harness.harness.api.events import Leads as Leads
+    from chaos_harness.harness.api.events import ProtocolViolation as ProtocolViolation
+    from chaos_harness.harness.api.events import RuleBroken as RuleBroken
     from chaos_harness.harness.api.events import Transacts as Transacts
     from chaos_harness.harness.api.events import Truncates as Truncates
+    from chaos_harness.harness.api.expiry import Expiry as Expiry
     from chaos_harness.harness.api.failures import IntentionalExit as IntentionalExit
     from chaos_harness.harness.api.fault_kind import FaultKind as FaultKind
     from chaos_harness.harness.api.fault_kind import Parameter as Parameter
     from chaos_harness.harness.api.fault_kind import fault_kinds as fault_kinds
+    from chaos_harness.harness.api.features.storage_checks import ReplicaDigest as ReplicaDigest
     from chaos_harness.harness.api.features.variations import Variation as Variation
     from chaos_harness.harness.api.generators import BySlot as BySlot
     from chaos_harness.harness.api.generators import Context as Context
@@ -76,8 +81,15 @@ if TYPE_CHECKING:
     from chaos_harness.harness.api.schedule import Condition as Condition
     from chaos_harness.harness.api.schedule import Fault as Fault
     from chaos_harness.harness.api.schedule import Schedule as Schedule
+    from chaos_harness.harness.api.settings import Ignored as Ignored
     from chaos_harness.harness.api.settings import Setting as Setting
+    from chaos_harness.harness.api.settings import Usage as Usage
+    from chaos_harness.harness.api.settings import ignored_unless as ignored_unless
+    from chaos_harness.harness.api.settings import ignored_with as ignored_with
     from chaos_harness.harness.api.spec import Spec as Spec
+    from chaos_harness.harness.api.standard_failures import StandardFailure as StandardFailure
+    from chaos_harness.harness.api.standard_failures import make_failure as make_failure
+    from chaos_harness.harness.api.standard_failures import outlast as outlast
     from chaos_harness.harness.api.system import System as System
     from chaos_harness.harness.api.topology import NodeInfo as NodeInfo
     from chaos_harness.harness.api.topology import Topology as Topology
@@ -117,7 +129,9 @@ HOMES = {
     "harness.api.failures": "IntentionalExit",
     "harness.api.permitted_anomalies": "Cost Strain",
     "harness.api.errors": "UserError",
-    "harness.api.events": "Event Follows Holds Ignores Leads Transacts Truncates",
+    "harness.api.events": (
+        "Event Follows Holds Ignores Leads ProtocolViolation RuleBroken Transacts Truncates"
+    ),
     "harness.api.fault_kind": "FaultKind Parameter fault_kinds",
     "harness.adapters.external_system": "ExternalSystem",
     "harness.api.generators": "BySlot Context Generator Once Phases Rate Repeat Stateless Until Wait",
@@ -129,8 +143,12 @@ HOMES = {
     "harness.api.node": "NodeEnvironment NodeEvent",
     "harness.api.results": "Anomaly Blame Result Verdict",
     "harness.api.schedule": "Condition Fault Schedule",
-    "harness.api.settings": "Setting",
+    "harness.api.settings": "Ignored Setting Usage ignored_unless ignored_with",
     "harness.api.spec": "Spec",
+    "harness.api.standard_failures": "StandardFailure make_failure outlast",
+    "harness.api.expiry": "Expiry",
+    "harness.api.features.storage_checks": "ReplicaDigest",
+    "harness.api.config.load_defaults": "RealDefaults",
     "harness.api.system": "System",
     "harness.api.topology": "NodeInfo Topology",
     "harness.api.workload": "Client Completion Invocation Test Workload fail info ok",

@@ -117,7 +117,9 @@ DELIVERY_TIMEOUT = producer(
         _PLAIN_IDEMPOTENT,
         Ignored(
             "unless it is below op.timeout.ms, after which chaos gives up: raise op.timeout.ms",
-            lambda usage: usage.config["delivery.timeout.ms"] >= usage.config["op.timeout.ms"],
+            lambda usage: (
+                usage.config["op.timeout.ms"] <= usage.config["delivery.timeout.ms"] < int(INFINITE_MS)
+            ),
         ),
     ),
 )

@@ -1,0 +1,50 @@
+"""A plugin that follows its guide needs no import from an internal module."""
+
+import importlib
+import inspect
+import pkgutil
+import re
+from pathlib import Path
+
+import pytest
+
+import chaos_harness
+from chaos_harness.harness import api
+
+GUIDES = Path(__file__).parents[2] / "docs" / "developers"
+INTERFACES = {
+    "systems": ("System", "Setting"),
+    "workloads": ("Workload", "Setting"),
+    "nemeses": ("Nemesis",),
+    "checkers": ("Checker",),
+    "fault-kinds": ("FaultKind",),
+}
+
+
+def list_api_classes():
+    modules = [
+        importlib.import_module(each.name) for each in pkgutil.walk_packages(api.__path__, f"{api.__name__}.")
+    ]
+    return {
+        name
+        for module in modules
+        for name, value in vars(module).items()
+        if inspect.isclass(value) and value.__module__ == module.__name__
+    }
+
+
+def read_result_type(interface, member):
+    """Return the annotation of what a plugin supplies for an attribute or a method."""
+    if inspect.isfunction(method := getattr(interface, member, None)):
+        return str(method.__annotations__.get("return", ""))
+    return " ".join(str(inspect.get_annotations(base).get(member, "")) for base in interface.__mro__)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("guide", INTERFACES)
+def test_the_classes_that_a_guide_asks_for_are_exported(guide):
+    named = set(re.findall(r"`(?:\w+\.)?(\w+)[`(= ]", (GUIDES / f"{guide}.md").read_text()))
+    interfaces = [getattr(chaos_harness, name) for name in INTERFACES[guide]]
+    types = " ".join(read_result_type(interface, member) for interface in interfaces for member in named)
+    needed = {*named, *re.findall(r"\w+", types)} & list_api_classes()
+    assert needed and not needed - set(chaos_harness.__all__)
