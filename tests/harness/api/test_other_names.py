@@ -14,7 +14,7 @@ from chaos_harness.harness.cli.group import chaos
         ("--workload read-process-write", "did you mean 'eos'"),
         ("--workload group --set auto.commit.enable=true", "'group.policy=auto-commit'"),
         ("--set enable.auto.commit=true", "--workload group"),
-        ("--workload register --set R=1", "'read.quorum'"),
+        ("--workload register --set rf=1", "'replication.factor'"),
         ("--workload register --set conflict=vector-clocks", "--workload siblings"),
         ("--nemesis split-brain", "did you mean 'partition'"),
         ("--consumers 3", "'--clients'"),
