@@ -67,20 +67,15 @@ def _describe_scenario_result(scenario: ScenarioResult) -> str:
     return "; ".join(part for part in (found, reason, scenario.note) if part)
 
 
-def format_checklist_totals(runs: Iterable[Tested]) -> list[str]:
-    """Return lines that count the results of each scenario over several runs."""
+def list_checklist_totals(runs: Iterable[Tested]) -> list[tuple[str, str]]:
+    """Return each scenario with the counts of its results over several runs."""
     counts: dict[str, Counter[str]] = {}
     reasons: dict[str, str] = {}
     for scenario in (scenario for run in runs for scenario in run.checklist or ()):
         counts.setdefault(scenario.name, Counter())[scenario.status] += 1
         reasons[scenario.name] = scenario.reason
-    if not counts:
-        return []
-    width = max(map(len, counts))
-    lines = ["checklist (runs):"]
+    rows = []
     for name, statuses in counts.items():
         reason = f": {reasons[name]}" if statuses.keys() == {"skipped"} else ""
-        lines.append(
-            f"  {name:<{width}}  {', '.join(f'{n} {status}' for status, n in statuses.items())}{reason}"
-        )
-    return lines
+        rows.append((name, ", ".join(f"{count} {status}" for status, count in statuses.items()) + reason))
+    return rows

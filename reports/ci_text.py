@@ -65,7 +65,7 @@ def format_details(test: TestAccount, indent: str = "") -> list[str]:
 def _list_details(test: TestAccount) -> Iterator[str]:
     for table in test.tables:
         yield from ("", *format_table(table))
-    yield from [""] * bool(test.tables and (test.details or test.notes))
+    yield from [""] * bool(test.tables and (test.details or test.seeds or test.notes))
     yield from format_lines(test.details)
     for seed in test.seeds:
         yield from wrap("  ", seed.heading, "    ")

@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from ..harness.api.results import Verdict
-from ..harness.campaign.conditions import measure_limits
+from ..harness.api.spec import drop_requirements
+from ..harness.campaign.conditions import decide_run
 from ..harness.run.outcome import Outcome
 from ..harness.run.reruns.setting_ablation import verify_stored_suspects
 
@@ -38,6 +39,7 @@ def write_unless_valid(outcome: Outcome) -> tuple[str, ...]:
 
 
 def has_passed(outcome: Outcome) -> bool:
-    """Return True if a run is `valid`, and proven to be within its limits."""
-    readings = measure_limits(outcome.spec.limits, outcome.result.impact or None)
-    return {outcome.result.verdict, *(reading.verdict for reading in readings)} == {Verdict.VALID}
+    """Return True if a run is `valid`, and is proven to meet the requirements of its test."""
+    if outcome.result.verdict is not Verdict.VALID:
+        return False
+    return outcome.spec == drop_requirements(outcome.spec) or decide_run(outcome).verdict is Verdict.VALID

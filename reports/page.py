@@ -145,6 +145,12 @@ class Page(msgspec.Struct, frozen=True):
     safe_command: str = ""
     real_defaults: list[list[str]] = []
 
+    @property
+    def status(self) -> str:
+        """The verdict, unless the test has passed despite it."""
+        is_excused = self.verdict == "invalid" and self.account.outcome == "passed"
+        return "passed, with expected anomalies" if is_excused else self.verdict
+
 
 def build_report_template_data(run: Run) -> Page:
     result = run.result
@@ -262,7 +268,12 @@ def _format_headline(account: Account) -> str:
     text = account.headline.removeprefix(account.verdict).lstrip(":, ")
     if account.verdict != "invalid":
         return text[:1].upper() + text[1:]
-    return f"{text}: {account.failure.meaning}" if account.failure and account.failure.meaning else text
+    failure = account.failure if account.outcome == "failed" else None
+    return (
+        f"{text}: {failure.meaning}"
+        if failure and failure.meaning and text.startswith(failure.name)
+        else text
+    )
 
 
 def _divide_lines(

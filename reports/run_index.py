@@ -1,8 +1,11 @@
-"""The index page of a directory of runs, with filters and a comparison of any two runs."""
+"""The index of a directory of runs: a list of the latest, and a page that filters and compares all."""
 
 from __future__ import annotations
 
 import os
+import shlex
+from collections import Counter
+from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
 
@@ -10,8 +13,12 @@ import msgspec
 from markupsafe import Markup
 
 from ..harness.api.errors import UserError
+from ..harness.api.text.formatting import format_count
+from ..harness.campaign.decision import OUTCOMES
 from ..harness.files.atomic_write import write_atomically
 from ..harness.run.stored.store import SPEC
+from .account.model import Account, Table
+from .advice import Line
 from .html import (
     REPORT,
     _read_report_asset_file,
@@ -19,12 +26,19 @@ from .html import (
     encode_json_for_script_element,
     get_jinja_environment,
 )
-from .run_summary import RunSummary, read_run_summary
+from .run_summary import NO_VERDICT, RunSummary, read_run_summary
 
 INDEX = "runs.html"
 MAX_RUNS = 5_000
 """The page embeds the settings and results of every run, about 6 KB each."""
-FILTERS = {"verdict": "Result", "system": "Options", "workload": "Options", "nemesis": "Options"}
+MAX_LISTED = 10
+FILTERS = {
+    "outcome": "Result",
+    "verdict": "Result",
+    "system": "Options",
+    "workload": "Options",
+    "nemesis": "Options",
+}
 """The columns that can be filtered -> the section of `RunSummary` that has the value."""
 
 
@@ -56,9 +70,39 @@ def find_run_directories(root: Path) -> list[Path]:
     return sorted(found, key=lambda path: (path.name, path), reverse=True)
 
 
-def write_html_index_of_runs(root: Path) -> Path:
+def read_index(root: Path) -> list[IndexRow]:
+    """Return a row for each run below `root`, newest first. Raises `UserError` if there is none."""
+    return [_build_index_row_for_run(root, directory) for directory in find_run_directories(root)]
+
+
+def build_index_account(root: Path, rows: Sequence[IndexRow], page: Path) -> Account:
+    """Return the counts of the outcomes, the latest runs, and where to read on."""
+    counts = Counter(row.summary.outcome for row in rows)
+    order = [*OUTCOMES.values(), NO_VERDICT]
+    totals = ", ".join(f"{counts[outcome]} {outcome}" for outcome in order if counts[outcome])
+
+    listed = [_format_row(row) for row in rows[:MAX_LISTED]]
+    older = len(rows) - len(listed)
+    table = Table(("", "run", "result"), listed, footnote=f"The page has {older:,} more." * bool(older))
+
+    failed = next((row for row in rows if row.summary.outcome == "failed"), None)
+    lines = [Line("page", str(page), is_command=True)]
+    if failed is not None:
+        command = shlex.join(["chaos", "check", str(root / failed.name)])
+        lines.insert(0, Line("next", f"see the latest failure: {command}", is_command=True))
+    headline = f"{format_count(len(rows), 'run')}, the latest first: {totals}"
+    return Account(verdict="", headline=headline, scope="", tables=(table,), next_steps=tuple(lines))
+
+
+def _format_row(row: IndexRow) -> tuple[str, str, str]:
+    run = row.summary
+    result = "; ".join(run.problems) if run.outcome == NO_VERDICT else run.headline
+    return run.outcome, row.name, result.removeprefix(f"{run.outcome}: ")
+
+
+def write_html_index_of_runs(root: Path, rows: Sequence[IndexRow] = ()) -> Path:
     """Write the index page into `root` and return its path. Raise `OSError` if it cannot be written."""
-    rows = [_build_index_row_for_run(root, directory) for directory in find_run_directories(root)]
+    rows = rows or read_index(root)
     script = _read_report_asset_file("templates/runs.js")
     page = (
         get_jinja_environment()

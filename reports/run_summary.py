@@ -14,7 +14,11 @@ import msgspec
 from ..harness.api.impact import Impact
 from ..harness.api.spec import Spec
 from ..harness.api.text.masking import mask_secrets_in_nested_settings
+from ..harness.run.checking.result import RunResult
 from ..harness.run.stored.store import RESULT, SPEC
+from .account.build import build_answer, list_violations
+from .account.failure import describe_extent, group_by_name
+from .account.outcome import Answer, decide_stored
 from .run_directory import read_json_object
 
 NO_VERDICT = "not checked"
@@ -31,6 +35,12 @@ class RunSummary(msgspec.Struct, frozen=True):
     chosen: tuple[str, ...] = ()
     """The profile, settings and bugs that the user chose, such as `acks=1`."""
     impact: Impact | None = None
+    outcome: str = NO_VERDICT
+    """That of the run's test: `passed`, `failed` or `unknown`."""
+    headline: str = NO_VERDICT
+    """The first line of the run's account."""
+    extents: dict[str, str] = {}
+    """How much each violation affected, by its name, as in `31 of 412 acknowledged records`."""
 
 
 class Difference(msgspec.Struct, frozen=True):
@@ -71,8 +81,9 @@ def read_run_summary(directory: Path) -> RunSummary:
         read_json_object(directory / SPEC, problems, "the run's options are unknown")
     )
     stored = read_json_object(directory / RESULT, problems, "the run was not checked; run `chaos check`")
+    stored = mask_secrets_in_nested_settings(stored)
     try:
-        result = msgspec.convert(mask_secrets_in_nested_settings(stored), _RunResult)
+        result = msgspec.convert(stored, _RunResult)
     except msgspec.ValidationError as error:
         problems.append(f"{RESULT} is damaged ({error}); run `chaos check`")
         result = _RunResult()
@@ -81,11 +92,13 @@ def read_run_summary(directory: Path) -> RunSummary:
     if options.get("nemesis") == "none" and isinstance(schedule, Mapping) and schedule.get("faults"):
         options["nemesis"] = "schedule"
     faults = {"effective" if name == "bitten" else name: count for name, count in result.faults.items()}
-    outcome = {"verdict": result.verdict, "reason": result.reason, "server versions": result.versions}
+    outcome, answer, extents = _read_outcome(stored, spec, problems, is_checked=result.verdict != NO_VERDICT)
+    why = result.reason if answer.verdict == result.verdict else answer.headline.partition(": ")[2] or None
+    decided = {"outcome": outcome, "verdict": answer.verdict, "reason": why}
     sections = {
         "Options": options,
         "Settings": spec.get("config") or spec.get("settings") or {},
-        "Result": outcome | {"operations": result.ops, "faults": faults},
+        "Result": decided | {"server versions": result.versions, "operations": result.ops, "faults": faults},
         "Anomalies": _count_anomalies(result),
         "Metrics": {each.checker: each.measures for each in result.results},
     }
@@ -94,7 +107,27 @@ def read_run_summary(directory: Path) -> RunSummary:
         tuple(problems),
         tuple(_list_choices(spec)),
         result.impact,
+        outcome,
+        answer.headline,
+        extents,
     )
+
+
+def _read_outcome(
+    result: Mapping[str, Any], spec: Mapping[str, Any], problems: list[str], *, is_checked: bool
+) -> tuple[str, Answer, dict[str, str]]:
+    """Return the outcome of a run, the first line of its account, and the extent of each violation."""
+    if is_checked:
+        try:
+            msgspec.convert(result, RunResult)
+        except msgspec.ValidationError as error:
+            problems.append(f"{RESULT} is damaged ({error}); run `chaos check`")
+        else:
+            decision = decide_stored(result, spec)
+            groups = group_by_name(list_violations(result)).items()
+            extents = {name: describe_extent(alike).removeprefix(f"{name} in ") for name, alike in groups}
+            return decision.outcome, build_answer(result, spec, decision), extents
+    return NO_VERDICT, Answer(NO_VERDICT, NO_VERDICT), {}
 
 
 def _list_choices(spec: Mapping[str, Any]) -> Iterator[str]:

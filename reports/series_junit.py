@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-import msgspec
-
-from ..harness.api.errors import UserError
 from ..harness.api.results import Verdict
 from ..harness.api.text.formatting import format_count, shorten_path
-from ..harness.campaign.decision import Decision, is_failure
+from ..harness.campaign.decision import Decision, decide_each
 from ..harness.campaign.exit_codes import INVALID, VALID
-from ..harness.run.outcome import load_stored_run_outcome
+from ..harness.campaign.tally import merge_verdicts
+from .account.failed_runs import read_stored_run
+from .account.limits import describe_reading
+from .account.series import build_series_account
 from .advice import format_entries
 from .hazards import format_hazards
 from .junit import STATUSES, Case, Status
@@ -34,36 +32,36 @@ def make_verdict_case(group: str, exit_code: int, sentence: str, seconds: float 
 
 def list_seed_cases(group: str, summary: Summary, decision: Decision, omitted: str = "") -> Iterator[Case]:
     """Yield a case for the verdict and for each seed. `omitted` describes the seeds that were not run."""
+    account = build_series_account(summary, decision)
+    reasons = (line.text for line in account.reasons if line.label in ("found", "test", "limit"))
+    message = "; ".join([account.headline, *reasons])
     output = "\n".join(format_hazards(summary.not_shown or ()))
-    yield Case("verdict", group, STATUSES[decision.verdict], decision.reason, output=output)
-    for run in summary.runs:
-        is_expected = run.verdict is Verdict.INVALID and not is_failure(run, decision.expected)
-        status = "passed" if is_expected else STATUSES[run.verdict]
-        message = ", ".join(found.name for found in run.anomalies) or run.reason or ""
-        if status == "passed" and run.seed == decision.limits.seed:
-            status, message = STATUSES[decision.limits.verdict], decision.limits.reason
-        yield Case(
-            f"seed {run.seed}",
-            group,
-            status,
-            message,
-            run.verdict.value,
-            None if status == "passed" else _format_run(run),
-            run.wall_seconds,
-            "\n".join(format_entries(run.advice or ())) if status == "passed" else "",
-        )
+    yield Case("verdict", group, STATUSES[decision.verdict], message, output=output)
+
+    for run, own in zip(summary.runs, decide_each(summary.runs, decision), strict=True):
+        case = Case(f"seed {run.seed}", group, STATUSES[own.verdict], seconds=run.wall_seconds)
+        if own.verdict is Verdict.VALID:
+            yield case._replace(output="\n".join(format_entries(run.advice or ())))
+        else:
+            kind = merge_verdicts([run.verdict, own.verdict]).value
+            yield case._replace(message=_describe_run(run, own), kind=kind, details=_format_run(run, own))
     if omitted:
         yield Case("remaining seeds", group, "skipped", omitted)
 
 
-def _format_run(run: RunLine) -> str:
+def _describe_run(run: RunLine, decision: Decision) -> str:
+    """Return the unexpected anomalies of a run and the limits that it broke, or else why it did not pass."""
+    readings = (each for each in decision.limits.readings if each.verdict is decision.verdict)
+    limits = (describe_reading(reading, run.impact or None).sentence for reading in readings)
+    names = ", ".join(decision.expected.list_unexpected(run.anomalies))
+    return "; ".join(filter(None, (names, *limits))) or run.reason or decision.reason
+
+
+def _format_run(run: RunLine, decision: Decision) -> str:
     """Return the account of a run, or its findings if its directory is gone or damaged."""
     replay = [f"chaos replay {shorten_path(run.dir)}"] if run.dir else []
-    with contextlib.suppress(UserError):
-        if run.dir and (stored := load_stored_run_outcome(Path(run.dir))):
-            result, spec = msgspec.to_builtins((stored.result, stored.spec))
-            account = format_run_summary(result, spec, None)
-            return "\n".join([account, *replay])
+    if stored := read_stored_run(run.dir):
+        return "\n".join([format_run_summary(*stored, None, decision=decision), *replay])
     findings = (f"{found.name}: {found.summary}" for found in run.anomalies)
     return "\n".join([*findings, *format_entries(run.advice or ()), *replay])
 

@@ -45,10 +45,10 @@ def format_run_summary(
     report: Path | None,
     *,
     colour: bool = False,
-    verbose: bool = False,
+    **options: Any,
 ) -> str:
     """Return the account of a run as text. The arguments are those of `build_account`."""
-    return format_account(build_account(result, spec, report, verbose=verbose), colour=colour)
+    return format_account(build_account(result, spec, report, **options), colour=colour)
 
 
 def format_answer(
@@ -67,16 +67,20 @@ def format_answer(
 
 
 def format_account(account: Account, *, colour: bool = False) -> str:
-    """Return the account of a run as text."""
+    """Return the account of a run or of a series as text."""
+    # A script that reads the last line must find its first words there, so it is never wrapped.
+    first, *cut = wrap("", account.last_line, width=get_width() - 2)
     return format_answer(
         account.headline,
+        *account.tables,
         *(format_failure(account.failure) if account.failure else ()),
         format_fault_table(account.faults) if account.faults else None,
         _format_checklist(account.checklist),
         [*account.notes, *format_advice(account.advice), *account.next_steps],
+        [first + " …" * bool(cut)] if first else None,
         scope=account.scope,
         reasons=account.reasons,
-        colour=colour,
+        colour=colour and (account.outcome != "passed" or account.verdict == "valid"),
     )
 
 
@@ -94,8 +98,10 @@ def format_table(table: Table, indent: str = "  ") -> Iterator[str]:
     rows = [[str(cell).split("\n") for cell in row] for row in (table.headings, *table.rows) if row]
     widths = [max(len(line) for cell in cells for line in cell) for cells in zip(*rows, strict=True)]
     room = get_width() - len(indent) - 2 * (len(widths) - 1)
+    words = [max(map(len, " ".join(chain(*cells)).split()), default=0) for cells in zip(*rows, strict=True)]
     while sum(widths) > max(room, len(widths)):
-        widths[widths.index(max(widths))] -= 1
+        # A name that is split cannot be copied, so prose is wrapped first.
+        widths[max(range(len(widths)), key=lambda n: (widths[n] > words[n], widths[n]))] -= 1
 
     aligns = [str.rjust if column in table.right else str.ljust for column in range(len(widths))]
     for row in rows:
@@ -106,7 +112,9 @@ def format_table(table: Table, indent: str = "  ") -> Iterator[str]:
         for texts in zip_longest(*cells, fillvalue=""):
             padded = (align(text, width) for align, text, width in zip(aligns, texts, widths, strict=True))
             yield _CI_COMMAND.sub("|", (indent + "  ".join(padded)).rstrip())
-    yield from wrap(indent, table.footnote) if table.footnote else ()
+    if table.footnote:
+        label = match[0] if (match := re.match(r"\w+  +", table.footnote)) else ""
+        yield from wrap(indent + label, table.footnote.removeprefix(label))
 
 
 def _format_block(block: Block) -> Iterator[str]:

@@ -15,7 +15,9 @@ from .schedule import Schedule
 
 FORMAT_VERSION = 1
 FINALS = ("all", "core", "none")
-DERIVED_FIELDS = frozenset({"config", "version", "chaos_version", "schedule_file", "limits", "runs_twice"})
+REQUIREMENT_FIELDS = ("limits", "expected", "required_situations", "runs_twice")
+"""Fields that hold what a run's test requires. They do not change its history or its verdict."""
+DERIVED_FIELDS = frozenset({"config", "version", "chaos_version", "schedule_file", *REQUIREMENT_FIELDS})
 """Fields that chaos computes and users cannot set."""
 
 
@@ -160,6 +162,16 @@ class Spec(msgspec.Struct, frozen=True, kw_only=True):
     """The limits of the run's test on loss and outages, by option, such as `max-outage`."""
     runs_twice: bool | msgspec.UnsetType = msgspec.UNSET
     """True if the seed runs without probes, which could hide a bug, and again with them for its outages."""
+    expected: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The anomalies that the test expects of this run, as values of `--expect`."""
+    required_situations: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
+    """The situations that the test requires of this run, each with a description of how to reach it."""
+
+
+def drop_requirements(spec: Spec) -> Spec:
+    """Return the specification of a run that fails for any anomaly, and for nothing else."""
+    unset: dict[str, Any] = dict.fromkeys(REQUIREMENT_FIELDS, msgspec.UNSET)
+    return msgspec.structs.replace(spec, **unset)
 
 
 def copy_as_base_spec_class(test: Spec, **changes: Any) -> Spec:

@@ -1,4 +1,8 @@
-"""A test with the conditions that a gate can add, and the requirements that it makes."""
+"""A test with the conditions that a gate can add, and the requirements that it makes.
+
+A run stores the requirements that it can meet alone. Its outcome is `decide_run` of what it has stored, so
+every command, page and replay agrees with the test.
+"""
 
 from __future__ import annotations
 
@@ -7,17 +11,17 @@ from typing import Annotated, Any
 
 import msgspec
 
-from ..api import anomalies, registry
+from ..api import registry
 from ..api.errors import UserError
-from ..api.impact import Impact
-from ..api.results import Verdict
 from ..api.spec import OptionInfo, Spec
+from ..run.outcome import Outcome
 from ..run.planning.config_parsing import parse_duration_ms
-from .coverage import find_coverage
-from .decision import Requirements
+from .coverage import Coverage, find_coverage
+from .decision import Decision, Requirements, decide
 from .definition import TestDefinition
-from .limits import Limit, Reading, check_limits
-from .runs import sketch_run
+from .expect import ANY_LOSS, loosen_expectation
+from .limits import Limit
+from .runs import summarize_run
 
 LIMIT_KEYS = ("max_loss", "max_outage", "max_write_outage", "max_read_outage")
 KEYS = frozenset({*LIMIT_KEYS, "fail_on_not_shown"})
@@ -50,11 +54,21 @@ class GateTest(TestDefinition, frozen=True, kw_only=True):
     def needs_outages(self) -> bool:
         return (self.max_outage, self.max_write_outage, self.max_read_outage) != (None, None, None)
 
+    @property
+    def is_single_run(self) -> bool:
+        return self.seeds == 1
+
     def to_run_spec(self, seed: int | None = None) -> Spec:
-        """Return the specification of one run, which keeps the limits for its report and its replays."""
+        """Return the specification of one run, which keeps its requirements for reports and replays."""
         given = {key.replace("_", "-"): getattr(self, key) for key in LIMIT_KEYS}
         limits = {key: str(value) for key, value in given.items() if value is not None}
-        return msgspec.structs.replace(super().to_run_spec(seed), limits=limits or msgspec.UNSET)
+        spec = msgspec.structs.replace(super().to_run_spec(seed), limits=limits or msgspec.UNSET)
+        expect = () if limits and self.expect == _restore_test(limits).complete_expectation() else self.expect
+        if not self.is_single_run:
+            return add_requirements(spec, loosen_expectation(expect))
+        # The command of a front end has no option for situations.
+        is_front_end = self.workload in registry.list_names("front_ends")
+        return add_requirements(spec, expect, () if is_front_end else self.situations)
 
     def parse_limits(self) -> list[Limit]:
         """Return the limits on loss and outages. `max_outage` applies to writes and to reads unless they have
@@ -91,9 +105,7 @@ class GateTest(TestDefinition, frozen=True, kw_only=True):
     def complete_expectation(self) -> tuple[str, ...]:
         """Return `expect`, whose default allows lost writes if a limit above zero bounds them."""
         has_bound = any(limit.measure == "loss" and limit.most for limit in self.parse_limits())
-        if self.expect or not has_bound:
-            return self.expect
-        return tuple(f"may {name}" for name, row in anomalies.TABLE.items() if row.writes)
+        return self.expect or (ANY_LOSS if has_bound else ())
 
     def to_requirements(self) -> Requirements:
         """Return what the runs of the test must show. Raises `UserError` for an invalid condition."""
@@ -107,12 +119,31 @@ class GateTest(TestDefinition, frozen=True, kw_only=True):
         )
 
 
-def measure_limits(
-    stored: Mapping[str, str] | msgspec.UnsetType, impact: Impact | None
-) -> tuple[Reading, ...]:
-    """Compare the figures of one run with the limits in `Spec.limits`."""
-    run = sketch_run(Verdict.VALID, impact=impact or msgspec.UNSET)
-    return check_limits([run], _restore_test(stored).parse_limits(), None).readings if stored else ()
+def add_requirements(spec: Spec, expect: Sequence[str], situations: Sequence[str] = ()) -> Spec:
+    """Return the specification with the given anomalies and situations, if any, in place of its own."""
+    if situations:
+        coverage = find_coverage(
+            registry.load("systems", spec.system), spec.workload, spec.nemesis, situations
+        )
+        spec = msgspec.structs.replace(spec, required_situations=dict(coverage.asked))
+    return msgspec.structs.replace(spec, expected=tuple(expect)) if expect else spec
+
+
+def loosen_requirements(spec: Spec) -> Spec:
+    """Return the specification for one of several runs, which need not show all that they must together."""
+    spec = msgspec.structs.replace(spec, required_situations=msgspec.UNSET)
+    return add_requirements(spec, loosen_expectation(spec.expected or ()))
+
+
+def read_requirements(spec: Spec) -> Requirements:
+    """Return what a run must show. Raises `UserError` if the stored requirements are damaged."""
+    required = require_limits(spec.limits, spec.expected or ())
+    return msgspec.structs.replace(required, coverage=Coverage(spec.required_situations or {}))
+
+
+def decide_run(outcome: Outcome) -> Decision:
+    """Decide whether a finished run passes its test."""
+    return decide([summarize_run(outcome)], read_requirements(outcome.spec))
 
 
 def require_limits(stored: Mapping[str, str] | msgspec.UnsetType, expect: Sequence[str]) -> Requirements:

@@ -6,6 +6,7 @@ ends differ only in their `Requirements`, which docs/reference/features.md lists
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
 
@@ -16,12 +17,14 @@ from ..api.text.formatting import format_count
 from ..run.checking.overload import describe_unproven
 from .coverage import Coverage
 from .exit_codes import INVALID, UNKNOWN, VALID
-from .expect import Comparison, Expectation, format_as_key, parse_expected_anomalies
+from .expect import Comparison, Expectation, format_as_key, loosen_expectation, parse_expected_anomalies
 from .limits import Limit, LimitCheck, check_limits
-from .runs import RunLine, describe_unrecovered_run, list_findings, list_unshown_hazards
+from .runs import Finding, RunLine, describe_unrecovered_run, list_findings, list_unshown_hazards
 from .tally import Summary, Tally, merge_verdicts
 
 EXIT_CODES = {Verdict.VALID: VALID, Verdict.INVALID: INVALID, Verdict.UNKNOWN: UNKNOWN}
+OUTCOMES = {Verdict.INVALID: "failed", Verdict.UNKNOWN: "unknown", Verdict.VALID: "passed"}
+"""The words for the verdict of a decision, in the order in which they are reported."""
 NOT_RUN = "not run"
 
 
@@ -81,17 +84,23 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     expected: Expectation
     """The expectation, with the settings on which the runs blame its anomalies."""
     comparison: Comparison
+    required: Requirements
+    findings: Sequence[Finding]
+
+    @property
+    def outcome(self) -> str:
+        return OUTCOMES[self.verdict]
 
     @property
     def exit_code(self) -> int:
         return EXIT_CODES[self.verdict]
 
     def apply_to(self, summary: Summary) -> Summary:
-        """Return the summary of the runs, which is not `valid` unless the evidence is complete."""
-        reason = self.get_reason("inconclusive", "unreached")
-        if reason is None or summary.verdict is not Verdict.VALID:
+        """Return the summary of the runs with a verdict that is no better than this one, and the reason."""
+        if self.verdict in (Verdict.VALID, summary.verdict):
             return summary
-        return msgspec.structs.replace(summary, verdict=Verdict.UNKNOWN, reason=reason)
+        verdict = merge_verdicts([summary.verdict, self.verdict])
+        return msgspec.structs.replace(summary, verdict=verdict, reason=self.reason)
 
     def get_reason(self, *kinds: str) -> str | None:
         """Return the reason of the first objection that has one of these kinds."""
@@ -141,7 +150,41 @@ def decide(
         limits=limits,
         expected=expected,
         comparison=comparison,
+        required=required,
+        findings=list_findings(runs),
     )
+
+
+def decide_each(runs: Sequence[RunLine], series: Decision) -> list[Decision]:
+    """Decide each run of a series by those requirements that a single run can meet."""
+    required = series.required
+    if len(runs) == required.seeds == 1:
+        return [series]
+
+    expect = loosen_expectation(required.expect or ())
+    decisions = []
+    for run in runs:
+        # The blame in another run can excuse an anomaly of this one.
+        alone = resolve_expectation(expect, [run]).list_unexpected(run.anomalies)
+        unexpected = series.expected.list_unexpected(run.anomalies)
+        excused = tuple(f"may {name}" for name in alone if name not in unexpected)
+        decisions.append(decide([run], Requirements(expect=expect + excused, limits=required.limits)))
+    return decisions
+
+
+def count_broken_limits(decisions: Iterable[Decision]) -> dict[str, int]:
+    """Return the number of runs that exceeded the limit of each measure, given their own decisions."""
+    readings = (reading for decision in decisions for reading in decision.limits.readings)
+    return dict(Counter(reading.measure for reading in readings if reading.verdict is Verdict.INVALID))
+
+
+def describe_counts(found: Mapping[str, int], runs: int) -> str:
+    """Return the number of runs with each anomaly, as in `lost-write in 3 of 4 runs; duplicate in 1`."""
+    names_by_count: dict[int, list[str]] = {}
+    for name, count in found.items():
+        names_by_count.setdefault(count, []).append(name)
+    first, *others = (f"{', '.join(names)} in {count}" for count, names in names_by_count.items())
+    return "; ".join([f"{first} of {runs} runs", *others])
 
 
 def resolve_expectation(expect: Sequence[str], runs: Sequence[RunLine]) -> Expectation:
@@ -246,8 +289,9 @@ def _find_mismatches(
     """Yield an objection for each difference between the anomalies and the expectation."""
     findings = list_findings(runs)
     if names := [name for name in expected.list_names(findings) if name in comparison.unexpected]:
-        failed = sum(is_failure(run, expected) for run in runs)
-        reason = f"{', '.join(names)} {scope or f'in {failed} of {len(runs)} runs'}"
+        counts = Counter(name for run in runs for name in expected.list_names(run.anomalies))
+        reason = describe_counts({name: counts[name] for name in names}, len(runs))
+        reason = f"{', '.join(names)} {scope}" if scope else reason
         if expected.allowed_anomaly_names:
             nearest = format_as_key(expected.widen(findings))
             reason = f"unexpected {reason}; if that is acceptable, use {nearest}"

@@ -3,6 +3,7 @@
 lost-write                           at least one run shows it; `must lost-write` is the same
 lost-write/vanished-read             at least one run shows one of them
 may duplicate                        runs may show it
+known duplicate                      like `must`, but not required, as for one run of a series
 lost-write; may duplicate            both parts hold
 -                                    nothing is ever found
 
@@ -19,7 +20,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import msgspec
 
-from ..api.anomalies import Severity, get_anomaly_definition
+from ..api.anomalies import TABLE, Severity, get_anomaly_definition
 from ..api.bugs.hazards import UnshownHazard
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.results import Verdict
@@ -27,6 +28,8 @@ from ..api.text.formatting import format_count
 from .runs import Finding
 
 NOTHING = "-"
+ANY_LOSS = tuple(f"may {name}" for name, row in TABLE.items() if row.writes)
+"""The expectation that a limit on loss implies."""
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -58,6 +61,8 @@ class Expectation(msgspec.Struct, frozen=True):
     may: tuple[str, ...] = ()
     unsafe: frozenset[tuple[str, Severity]] = frozenset()
     """The settings behind the expected anomalies, each with the worst severity that it excuses."""
+    known: tuple[str, ...] = ()
+    """Those of `may` that excuse as much as a required anomaly does."""
 
     @property
     def allowed_anomaly_names(self) -> frozenset[str]:
@@ -82,7 +87,7 @@ class Expectation(msgspec.Struct, frozen=True):
         causes = [(each.name, setting) for each in findings for setting in each.settings or () if setting]
         causes += [(name, each.setting) for each in unshown for name in each.anomalies]
         worst = {name: get_anomaly_definition(name).severity for name in self.may}
-        worst |= {name: Severity.LOST for group in self.must for name in group}
+        worst |= {name: Severity.LOST for group in (*self.must, self.known) for name in group}
         unsafe = {(setting, worst[name]) for name, setting in causes if name in worst}
         return msgspec.structs.replace(self, unsafe=self.unsafe | unsafe)
 
@@ -122,7 +127,15 @@ class Expectation(msgspec.Struct, frozen=True):
         found = {each.name for each in findings}
         must = tuple(group for group in self.must if found.intersection(group))
         may = (*self.may, *(name for group in self.must if group not in must for name in group))
-        return [*map("/".join, must), *(f"may {name}" for name in may)]
+        return [*map("/".join, must), *self._format_optional(may)]
+
+    def loosen(self) -> tuple[str, ...]:
+        """Return the items for one of several runs, which need not show what the series must."""
+        required = (f"known {name}" for group in self.must for name in group)
+        return (*required, *self._format_optional(self.may))
+
+    def _format_optional(self, names: Iterable[str]) -> list[str]:
+        return [f"{'known' if name in self.known else 'may'} {name}" for name in names]
 
     def compare(
         self,
@@ -176,26 +189,34 @@ def parse_expected_anomalies(text: str | Iterable[str], known: Iterable[str] | N
     names = None if known is None else frozenset(known)
     must: list[tuple[str, ...]] = []
     may: list[str] = []
+    familiar: list[str] = []
     for part in filter(None, (part.strip() for part in text.split(";"))):
         if part == NOTHING:
             continue
-        # A part is `[must|may] NAME[/NAME...]`.
+        # A part is `[must|may|known] NAME[/NAME...]`.
         word, _, rest = part.partition(" ")
         alternatives = tuple(name.strip() for name in (rest or word).split("/"))
-        if (rest and word not in ("must", "may")) or not all(alternatives):
+        if (rest and word not in ("must", "may", "known")) or not all(alternatives):
             raise UserError(
-                f"expectation '{text}': expected '-', 'NAME', 'must NAME' or 'may NAME', joined by ';'. "
-                "Use '/' between alternative names"
+                f"expectation '{text}': expected '-', 'NAME', 'must NAME', 'may NAME' or 'known NAME', "
+                "joined by ';'. Use '/' between alternative names"
             )
 
         for name in alternatives:
             if names is not None and name not in names:
                 raise make_unknown_name_error("anomaly", name, names)
-        if word == "may" and rest:
-            may += alternatives
-        else:
+        if word == "must" or not rest:
             must.append(alternatives)
-    return Expectation(tuple(must), tuple(may))
+        else:
+            may += alternatives
+            familiar += alternatives if word == "known" else ()
+    return Expectation(tuple(must), tuple(may), known=tuple(familiar))
+
+
+def loosen_expectation(items: Sequence[str]) -> tuple[str, ...]:
+    """Return the values of `--expect` for one run of a series that expects `items`."""
+    expectation = parse_expected_anomalies(items)
+    return expectation.loosen() if expectation.must else tuple(items)
 
 
 def describe_mismatch(

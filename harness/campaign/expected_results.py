@@ -10,11 +10,13 @@ from ..api import registry
 from ..api.results import Verdict
 from ..run.checking.overload import describe_unproven
 from .conditions import require_limits
-from .decision import Requirements, decide
+from .decision import Decision, Requirements, decide
 from .exit_codes import INTERRUPTED
-from .expect import format_as_option, parse_expected_anomalies
-from .runs import list_findings
+from .expect import ANY_LOSS, format_as_option, parse_expected_anomalies
 from .tally import Summary
+
+FormatItems = Callable[[Sequence[str]], str]
+"""Writes an expectation as the user would give it: as an option, or as a key."""
 
 
 def compute_exit_code(
@@ -23,8 +25,13 @@ def compute_exit_code(
     """Return the exit code of runs that have no requirement except `expected` anomalies and `Spec.limits`."""
     if any(run.interrupted for run in summary.runs):
         return INTERRUPTED
+    return decide_summary(summary, require_limits(limits, expected)).exit_code
+
+
+def decide_summary(summary: Summary, required: Requirements) -> Decision:
+    """Decide runs whose summary may be `unknown` for a reason that none of them has."""
     doubts = [str(summary.reason)] if summary.verdict is Verdict.UNKNOWN else []
-    return decide(summary.runs, require_limits(limits, expected), doubts=doubts).exit_code
+    return decide(summary.runs, required, doubts=doubts)
 
 
 def validate_expected_anomalies(names: Sequence[str]) -> None:
@@ -34,19 +41,24 @@ def validate_expected_anomalies(names: Sequence[str]) -> None:
 
 
 def describe_expectation(
-    summary: Summary, expected: Sequence[str], format_items: Callable[[Sequence[str]], str] = format_as_option
+    summary: Summary, expected: Sequence[str], format_items: FormatItems = format_as_option
 ) -> str | None:
     """Return a sentence that compares the anomalies found with the expected ones, or None if nothing was
     expected.
     """
-    if not expected:
-        return None
     decision = decide(summary.runs, Requirements(expect=tuple(expected)))
+    return describe_comparison(decision, format_items) or None
+
+
+def describe_comparison(decision: Decision, format_items: FormatItems = format_as_option) -> str:
+    """Compare the anomalies with the expected ones in a sentence. It is empty if the test names none."""
+    if decision.required.expect in (None, (), ANY_LOSS):
+        return ""
     expectation, comparison = decision.expected, decision.comparison
     if comparison.unproven:
         return describe_unproven(comparison.unproven)
 
-    findings = sorted(list_findings(summary.runs), key=lambda finding: finding.name)
+    findings = sorted(decision.findings, key=lambda finding: finding.name)
     missing, unexpected = comparison.missing, comparison.unexpected
     if not missing and not unexpected:
         found = f"expected and found: {expectation.describe_found(findings)}"

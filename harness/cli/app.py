@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import click
+import msgspec
 from click.core import ParameterSource
 
 from ...reports.hooks import write_unless_valid
@@ -13,6 +14,7 @@ from ..api import registry
 from ..api.errors import UserError
 from ..api.settings import ANY
 from ..campaign.conditions import GateTest
+from ..campaign.expected_results import validate_expected_anomalies
 from ..campaign.process_pool import ProcessPool
 from ..tools.app.comparison import DeliveryGuarantee
 from ..tools.app.front_end import build_app_test
@@ -25,6 +27,7 @@ from .test import run_many_seeds, run_single_seed
 from .unused_options import warn_about_ineffective_flags
 
 DEFAULT_TEST = GateTest(system="program", workload="program", backend="local", nemesis=NEMESIS)
+GUARANTEES = [promise.value for promise in DeliveryGuarantee]
 HELP_TEXTS = {
     "time_limit_ms": (
         "Duration of the main phase, such as 90, 90s or 2m. A checklist is cut short or repeated to fit, "
@@ -140,10 +143,12 @@ EXCLUDED_FIELDS = frozenset(
 )
 @click.option(
     "--expect",
-    type=click.Choice([promise.value for promise in DeliveryGuarantee]),
-    default=DEFAULTS["expect"],
-    show_default=True,
-    help="Delivery guarantee to check.",
+    multiple=True,
+    metavar="GUARANTEE",
+    help=(
+        f"Delivery guarantee to check: {', '.join(GUARANTEES)}. Can be repeated with the anomalies that "
+        f"`chaos test --expect` takes.  [default: {DEFAULTS['expect']}]"
+    ),
 )
 @click.option(
     "--match",
@@ -257,19 +262,24 @@ def command(
     Example: chaos app "python -m billing" --input orders --output invoices --seed 1
     """
     source = click.get_current_context().get_parameter_source
+    guarantee, expect = _split_expectation(app.pop("expect"))
+    given |= {"expect": guarantee} if guarantee else {}
     given |= {name: value for name, value in app.items() if source(name) is not ParameterSource.DEFAULT}
     defaults = None if explore is None else {"nemesis": ANY}
     test = options.print_chosen_defaults(build_app_test(program, given, GateTest(), defaults=defaults))
+    test = msgspec.structs.replace(test, expect=expect)
     spec, out, as_json = test.to_run_spec(), series.out, series.as_json
     if explore is not None:
         warn_about_ineffective_flags("--fail-fast", "with --explore, which always ends at its first anomaly")
         warn_about_ineffective_flags("--shard", "with --explore: give each machine another --seed")
-        if spec.limits:
-            raise UserError("--explore: a search checks no limits: remove them, or use --seeds")
+        if spec.limits or expect:
+            raise UserError(
+                "--explore: a search checks no limits or expected anomalies: remove them, or use --seeds"
+            )
         return explore_application(spec, explore, out, as_json, series=series)
     if test.seeds == 1 and not (series.resume or series.shard):
         warn_about_ineffective_flags("--jobs --budget --fail-fast", "in a single run: add --seeds")
-        return run_single_seed(spec, out, (), (), as_json, series=series)
+        return run_single_seed(spec, out, (), expect, as_json, series=series)
     # Real runs would compete for the application's ports and external outputs, unless the user knows better.
     simulated = registry.is_simulated(test.backend)
     engine = series.create_engine(
@@ -277,4 +287,17 @@ def command(
         root=out,
         after=delete_or_report if simulated else write_unless_valid,
     )
-    return run_many_seeds(spec, test.seeds, engine, (), (), as_json, series=series)
+    return run_many_seeds(spec, test.seeds, engine, (), expect, as_json, series=series)
+
+
+def _split_expectation(values: tuple[str, ...]) -> tuple[str, tuple[str, ...]]:
+    """Return the last guarantee among the values of `--expect`, if any, and the expected anomalies."""
+    guarantees = [value for value in values if value in GUARANTEES]
+    anomalies = tuple(value for value in values if value not in GUARANTEES)
+    try:
+        validate_expected_anomalies(anomalies)
+    except UserError as error:
+        raise UserError(
+            f"--expect: {'; '.join(anomalies)!r} is not one of {', '.join(GUARANTEES)}: {error}"
+        ) from None
+    return guarantees[-1] if guarantees else "", anomalies

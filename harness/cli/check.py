@@ -20,14 +20,12 @@ from ..api.history.history import History
 from ..api.probes import PROBE_INTERVAL
 from ..api.results import LEFT_OUT, Anomaly
 from ..api.scenarios import assign_anomalies_to_scenarios
-from ..api.spec import Spec
+from ..api.spec import REQUIREMENT_FIELDS, Spec
 from ..api.text.dates import writing_dates_like
+from ..campaign.conditions import add_requirements, loosen_requirements, read_requirements
+from ..campaign.decision import decide
 from ..campaign.exit_codes import BAD_INPUT
-from ..campaign.expected_results import (
-    compute_exit_code,
-    describe_expectation,
-    validate_expected_anomalies,
-)
+from ..campaign.expected_results import validate_expected_anomalies
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
 from ..explain.cycle_graph import write_cycle_graph
@@ -130,7 +128,7 @@ def print_models(context: click.Context, option: click.Parameter, wanted: bool) 
     metavar="ANOMALY",
     help=(
         "Exit with 0 only if exactly these anomalies are found. For a run of `chaos app`, "
-        "also accepts a guarantee such as at-least-once."
+        "also accepts a guarantee such as at-least-once.  [default: what the run's test expected]"
     ),
 )
 @click.option(
@@ -298,6 +296,10 @@ def command(
         warn_about_ineffective_flags("--strict", "with a stored run, which is always checked strictly")
         history = store.read_run_history(what)
         outcome = _recheck_stored_run(folder, history, checkers, asked, given_settings, accept)
+        if checkers or asked or given_settings or accept:
+            # Another check need not find what the test required of its own.
+            outcome = msgspec.structs.replace(outcome, spec=loosen_requirements(outcome.spec))
+    outcome = msgspec.structs.replace(outcome, spec=add_requirements(outcome.spec, expect))
     for warning in (*outcome.result.warnings, *outcome.cleanup):
         click.echo(f"chaos: {warning}", err=True)
     if options.is_debug_flag_set():
@@ -305,21 +307,19 @@ def command(
     if witness is not None:
         write_cycle_graph([found for result in outcome.result.results for found in result.anomalies], witness)
     if report is not None:
-        _write_html_report(report, what, folder, history, outcome.result)
+        _write_html_report(report, what, folder, history, outcome)
     summary = summarize_runs([_build_json_summary_of_check(outcome, what)])
+    decision = decide(summary.runs, read_requirements(outcome.spec))
     if as_json:
-        click.echo(_add_field_mapping_to_summary(format_summary_json(summary), read_as))
+        click.echo(_add_field_mapping_to_summary(format_summary_json(summary, decision), read_as))
     else:
-        print_run_summary(outcome, None)
+        print_run_summary(outcome, None, decision)
         for line_drawn in drawing:
             click.echo(f"  {line_drawn}")
-        sentence = describe_expectation(summary, expect)
-        if sentence is not None:
-            click.echo(sentence)
     left_out = [line for result in outcome.result.results for line in result.measures.get(LEFT_OUT, ())]
     for line_told in left_out:
         click.echo(f"chaos: {line_told}", err=True)
-    return BAD_INPUT if left_out else compute_exit_code(summary, expect, outcome.spec.limits)
+    return BAD_INPUT if left_out else decision.exit_code
 
 
 def _explain_further(history: History, anomalies: list[Anomaly]) -> list[str]:
@@ -364,13 +364,17 @@ def _reject_overwriting_input(option: str, output: Path | None, what: Path, fold
 
 
 def _write_html_report(
-    report: Path, what: Path, folder: Path | None, history: History, result: RunResult
+    report: Path, what: Path, folder: Path | None, history: History, outcome: Outcome
 ) -> None:
     from ...reports.html import write_report_html_to_path
     from ...reports.run_directory import input_from_check
 
     try:
-        write_report_html_to_path(input_from_check(what, folder, history, result), report)
+        run = input_from_check(what, folder, history, outcome.result)
+        if run.spec:
+            required = {key: getattr(outcome.spec, key) or None for key in REQUIREMENT_FIELDS}
+            run = msgspec.structs.replace(run, spec={**run.spec, **required})
+        write_report_html_to_path(run, report)
     except OSError as error:
         raise UserError(f"{report}: {error.strerror}") from None
 
@@ -510,11 +514,12 @@ def _add_field_mapping_to_summary(summary: str, read_as: MappingReport | None) -
 
 
 def _build_json_summary_of_check(outcome: Outcome, what: Path) -> RunLine:
-    """Return the summary of a checked history, as printed by `--json`. The summary is never marked as
-    interrupted. For a standalone history file, its `dir` field holds the file's path.
+    """Return the summary of a checked history, as printed by `--json`.
+
+    For a standalone history file, its `dir` field holds the file's path.
     """
     summary = summarize_run(outcome)
     if outcome.result.unchecked:
         reasons = filter(None, (f"unchecked: {outcome.result.unchecked}", summary.reason))
         summary = msgspec.structs.replace(summary, reason="; ".join(reasons))
-    return msgspec.structs.replace(summary, dir=summary.dir or str(what), interrupted=False)
+    return msgspec.structs.replace(summary, dir=summary.dir or str(what))

@@ -9,7 +9,7 @@ import msgspec
 
 from ..api import registry
 from ..api.probes import pin_schedule
-from ..api.spec import Spec
+from ..api.spec import Spec, drop_requirements
 from ..campaign.ci import corpus, suite
 from ..campaign.ci.results import SuiteTestResult
 from ..campaign.engine import Budget
@@ -49,7 +49,7 @@ def record_failures(
         failed = answer.failures[0].run
         found = next(each for each in failed.anomalies if each.name in answer.failures[0].unexpected)
         asked = test.to_run_spec(failed.seed)
-        spec = msgspec.structs.replace(asked, limits=msgspec.UNSET, runs_twice=msgspec.UNSET)
+        spec = drop_requirements(asked)
         failing = spec if test.explore is None and not asked.runs_twice else _read_spec_of_stored_run(failed)
         plan = resolve_plan(failing)
         drawn = msgspec.structs.replace(plan.spec, settings={**failing.settings, **plan.drawn})
@@ -83,4 +83,4 @@ def record_failures(
 
 def _read_spec_of_stored_run(finished: RunLine) -> Spec:
     assert finished.dir is not None
-    return replace_spec_fields(store.read_replay_spec(Path(finished.dir)), limits=msgspec.UNSET)
+    return replace_spec_fields(drop_requirements(store.read_replay_spec(Path(finished.dir))))

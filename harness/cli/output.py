@@ -14,6 +14,8 @@ import msgspec
 
 from ..api.errors import UserError
 from ..api.spec import Spec
+from ..campaign.decision import OUTCOMES, Decision, Requirements, decide_each
+from ..campaign.expected_results import decide_summary
 from ..campaign.tally import Summary
 from ..run.outcome import Outcome
 from ..run.planning.plan import resolve_plan
@@ -39,7 +41,11 @@ def describe_models(specs: Iterable[Spec]) -> list[str]:
     return list(filter(None, models))
 
 
-def print_run_summary(outcome: Outcome, report: Path | None) -> None:
+def has_colour() -> bool:
+    return sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+
+
+def print_run_summary(outcome: Outcome, report: Path | None, decision: Decision | None = None) -> None:
     """Print the summary of a single run. If formatting the summary fails, print at least the verdict."""
     result = outcome.result
     try:
@@ -49,8 +55,9 @@ def print_run_summary(outcome: Outcome, report: Path | None) -> None:
             msgspec.to_builtins(result),
             msgspec.to_builtins(mask_secrets_in_spec(outcome.spec)),
             report,
-            colour=sys.stdout.isatty() and not os.environ.get("NO_COLOR"),
+            colour=has_colour(),
             verbose=is_verbose(),
+            decision=decision,
         )
         click.echo(summary)
     except Exception as error:
@@ -59,15 +66,23 @@ def print_run_summary(outcome: Outcome, report: Path | None) -> None:
         click.echo(f"chaos: the summary failed: {type(error).__name__}: {error}", err=True)
 
 
-def format_summary_json(summary: Summary, **more: Any) -> str:
+def format_summary_json(summary: Summary, decision: Decision | None = None, **more: Any) -> str:
+    """Return the runs as JSON, with the outcome of each and of the whole. By default, any anomaly fails."""
+    if decision is None and summary.runs:
+        decision = decide_summary(summary, Requirements())
     runs: list[dict[str, Any]] = []
-    for run in summary.runs:
-        encoded = msgspec.to_builtins(run)
-        for inner in ("cleanup", "interrupted", "reached"):
-            encoded.pop(inner)
-        runs.append(encoded)
+    if decision is not None:
+        for run, own in zip(summary.runs, decide_each(summary.runs, decision), strict=True):
+            encoded = msgspec.to_builtins(run)
+            for inner in ("cleanup", "interrupted", "reached"):
+                encoded.pop(inner)
+            runs.append({**encoded, "outcome": own.outcome})
+        if decision.limits.readings:
+            more["limits"] = decision.limits.readings
+        summary = decision.apply_to(summary) if runs else summary
+
     if summary.not_shown:
         more["not_shown"] = summary.not_shown
-    return msgspec.json.encode(
-        {"verdict": summary.verdict, "reason": summary.reason, "runs": runs, **more}
-    ).decode()
+    outcome = decision.outcome if decision else OUTCOMES[summary.verdict]
+    fields = {"verdict": summary.verdict, "outcome": outcome, "reason": summary.reason, "runs": runs, **more}
+    return msgspec.json.encode(fields).decode()

@@ -15,11 +15,12 @@ from ..api import registry
 from ..api.errors import UserError
 from ..api.failures import identify_anomaly
 from ..api.front_end import find_front_end
-from ..api.spec import Spec
+from ..api.spec import Spec, drop_requirements
 from ..api.text.formatting import format_count, shorten_path
 from ..api.text.versions import parse_series
+from ..campaign.conditions import loosen_requirements, read_requirements
+from ..campaign.decision import decide
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
-from ..campaign.expected_results import compute_exit_code
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.tally import summarize_runs
 from ..run.outcome import load_stored_run_outcome
@@ -81,7 +82,7 @@ def command(
     """Repeat a stored run with its recorded seed and fault schedule, and compare the history and event trace.
 
     Only simulated runs are compared with their replays. The exit code is 3 if the replay differs from the
-    stored run, and otherwise that of its verdict and limits. The comparison ignores the descriptive text of
+    stored run, and otherwise that of its test. The comparison ignores the descriptive text of
     fault events. For a crash state that `chaos explore` has kept, open a copy of it and check that again.
 
     With --system kafka, repeat a simulated run on Apache Kafka, and print what each fault cost on both
@@ -108,6 +109,8 @@ def command(
         from ..tools.translation.settings import check_finding
 
         check_finding(shorten_path(folder), spec, system)
+        # The question is whether the real system has the anomaly too, whatever the test expected.
+        spec = msgspec.structs.replace(drop_requirements(spec), limits=spec.limits)
     # The replay records the current version, but must use the configuration of the original run.
     plan = resolve_plan(spec)
     # A password among an adapter's defaults was stored masked, and comes from the adapter again.
@@ -155,6 +158,7 @@ def command(
         outcome, report = execute_run_with_progress_line(plan, spec, out, quiet=as_json)
     assert outcome.folder is not None
     summary = summarize_runs([summarize_run(outcome)])
+    decision = decide(summary.runs, read_requirements(spec))
     same = True
     if state:
         sentence = f"opened a copy of {shorten_path(folder / DIRECTORY)}"
@@ -165,11 +169,12 @@ def command(
             outcome.result.repro = update_repro_command(str(stored), store.read_run_spec(folder))
     click.echo(sentence, err=as_json)
     if as_json:
-        click.echo(format_summary_json(summary))
+        click.echo(format_summary_json(summary, decision))
     else:
-        print_run_summary(outcome, report)
-    code = compute_exit_code(summary, limits=spec.limits)
-    return code if same or code == INTERRUPTED else UNKNOWN
+        print_run_summary(outcome, report, decision)
+    if outcome.result.interrupted:
+        return INTERRUPTED
+    return decision.exit_code if same else UNKNOWN
 
 
 def _replay_real_run(folder: Path, plan: Plan, spec: Spec, out: Path, *, repeat: int, as_json: bool) -> int:
@@ -178,6 +183,10 @@ def _replay_real_run(folder: Path, plan: Plan, spec: Spec, out: Path, *, repeat:
     hits = dict.fromkeys(map(identify_anomaly, stored.result.anomalies if stored else ()), 0)
     lines: list[RunLine] = []
     sentence = f"backend {spec.backend} is not deterministic, so the histories are not compared"
+    required = msgspec.structs.replace(read_requirements(spec), seeds=repeat)
+    if repeat > 1:
+        spec = loosen_requirements(spec)
+        plan = resolve_plan(spec)
     while len(lines) < repeat:
         # A plan holds the plugins' state, so each run gets its own.
         outcome, report = execute_run_with_progress_line(
@@ -195,9 +204,10 @@ def _replay_real_run(folder: Path, plan: Plan, spec: Spec, out: Path, *, repeat:
     for name, count in hits.items():
         click.echo(describe_recurrence(name, count, len(lines)), err=as_json)
     summary = summarize_runs(lines)
+    decision = decide(summary.runs, required)
     if as_json:
-        click.echo(format_summary_json(summary))
-    return compute_exit_code(summary, limits=spec.limits)
+        click.echo(format_summary_json(summary, decision))
+    return INTERRUPTED if lines[-1].interrupted else decision.exit_code
 
 
 def describe_recurrence(name: str, hits: int, replays: int) -> str:

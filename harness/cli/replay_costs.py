@@ -15,7 +15,8 @@ from ..api.history.history import History
 from ..api.impact import Impact
 from ..api.spec import Spec
 from ..api.text.formatting import format_count
-from ..campaign.expected_results import compute_exit_code
+from ..campaign.conditions import read_requirements
+from ..campaign.expected_results import compute_exit_code, decide_summary
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.tally import summarize_runs
@@ -64,7 +65,8 @@ def replay_costs(
     if series.as_json:
         details = msgspec.structs.asdict(confirmation)
         details["schedule"] = details.pop("spec").schedule
-        click.echo(format_summary_json(summary, replay=details | {"comparisons": comparisons}))
+        decision = decide_summary(summary, read_requirements(plan.spec))
+        click.echo(format_summary_json(summary, decision, replay=details | {"comparisons": comparisons}))
     return compute_exit_code(summary, limits=plan.spec.limits)
 
 

@@ -17,8 +17,9 @@ from ..api.results import Verdict
 from ..api.schedule import Fault
 from ..api.settings import format_setting_value
 from ..api.text.formatting import format_count, format_seconds, shorten_path
+from ..campaign.conditions import read_requirements
 from ..campaign.engine import Budget
-from ..campaign.expected_results import compute_exit_code
+from ..campaign.expected_results import compute_exit_code, decide_summary
 from ..campaign.hit_rate import HitRate
 from ..campaign.process_pool import ProcessPool
 from ..campaign.runs import Finding, RunLine, group_anomalies_by_name
@@ -86,7 +87,8 @@ def replay_finding(
         details = msgspec.structs.asdict(translation)
         details |= {"anomaly": finding.name, "hits": HitRate(hits, len(finished)), "comparisons": comparisons}
         details["schedule"] = details.pop("spec").schedule
-        click.echo(format_summary_json(summary, replay=details))
+        decision = decide_summary(summary, read_requirements(plan.spec))
+        click.echo(format_summary_json(summary, decision, replay=details))
     return compute_exit_code(summary, limits=plan.spec.limits)
 
 

@@ -1,4 +1,4 @@
-"""`chaos runs [DIRECTORY]`: write an index page of stored runs."""
+"""`chaos runs [DIRECTORY]`: list the latest stored runs, and write an index page of all."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from pathlib import Path
 
 import click
 
-from ...reports.run_index import write_html_index_of_runs
+from ...reports.run_index import build_index_account, read_index, write_html_index_of_runs
+from ...reports.terminal import format_account
 from ..api.errors import UserError
 from ..run.stored import store
 from . import options
@@ -18,15 +19,16 @@ from . import options
 @click.option("--open", "show", is_flag=True, help="Open the page in a browser.")
 @options.add_debug_option
 def command(directory: Path, show: bool) -> int:
-    """Write runs.html, an index of all runs below a directory, and print its path.  [default: chaos-runs]
+    """List the latest runs below a directory, and write runs.html with all.  [default: chaos-runs]
 
-    The page filters by verdict, system, workload and nemesis, and compares any two runs.
+    The page filters by outcome, verdict, system, workload and nemesis, and compares any two runs.
     """
     try:
-        path = write_html_index_of_runs(directory)
+        rows = read_index(directory)
+        path = write_html_index_of_runs(directory, rows)
     except OSError as error:
         raise UserError(f"cannot write the index of {directory}: {error.strerror}") from None
-    click.echo(str(path))
+    click.echo(format_account(build_index_account(directory, rows, path)))
     if show:
         webbrowser.open(path.resolve().as_uri())
     return 0

@@ -14,6 +14,7 @@ from ..api.anomalies import severity_sort_key
 from ..api.errors import UserError, make_unknown_name_error
 from ..api.probes import pin_schedule
 from ..api.results import Result, TimelineEntry
+from ..api.spec import drop_requirements
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.process_pool import ProcessPool
@@ -80,7 +81,8 @@ def command(run: Path, anomaly: str | None, runs: int, series: SeriesOptions) ->
     spec = pin_schedule(pin_former_defaults(spec), store.read_fault_schedule(folder))
     # The client library is a separate field of the spec.
     settings = {k: v for k, v in spec.settings.items() if k != "client"}
-    case = Case(replace_spec_fields(spec, nemesis="none", settings=settings), operations)
+    # The smaller run must fail for its anomaly, even if the original test allowed that.
+    case = Case(replace_spec_fields(drop_requirements(spec), nemesis="none", settings=settings), operations)
     case = _add_stored_details(folder, case, kept) or case
     backend = registry.get_backend(spec.backend)
     real = not backend.simulated

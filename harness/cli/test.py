@@ -8,23 +8,28 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
+from ...reports.account.series import build_series_account
 from ...reports.hooks import write_unless_valid
 from ...reports.series_junit import list_seed_cases
+from ...reports.terminal import format_account
 from ..api import registry
 from ..api.errors import StartError, UserError
 from ..api.results import Verdict
 from ..api.spec import Spec
 from ..api.wire_protocol import MissingFeatureError
-from ..campaign.conditions import GateTest, require_limits
+from ..campaign.conditions import (
+    GateTest,
+    add_requirements,
+    decide_run,
+    loosen_requirements,
+    read_requirements,
+    require_limits,
+)
 from ..campaign.coverage import find_coverage
 from ..campaign.decision import Decision, FailureWatch, decide
 from ..campaign.definition import TestDefinition, parse_test_options
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN
-from ..campaign.expected_results import (
-    describe_expectation,
-    validate_expected_anomalies,
-)
+from ..campaign.expected_results import validate_expected_anomalies
 from ..campaign.probe import ServerFit, can_probe, fit_series, probe_server
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.runs import RunLine, summarize_run
@@ -34,10 +39,11 @@ from ..run.execution.early_end import EndsEarly, at_any_violation
 from ..run.execution.two_runs import execute_both_ways
 from ..run.outcome import Outcome
 from ..run.planning.plan import resolve_plan
+from ..run.stored import store
 from ..tools.explore.steering import Steering, can_use_coverage_guided_search
 from . import options
 from .help_sections import SectionedCommand
-from .output import format_summary_json, print_models, print_run_summary
+from .output import describe_models, format_summary_json, has_colour, print_run_summary
 from .progress import Progress
 from .series_options import NO_OPTIONS, SeriesOptions, report_start_errors, with_series_options
 from .single_run import execute_run_with_progress_line
@@ -186,8 +192,8 @@ def run_single_seed(
     ends_early: EndsEarly | None = None,
 ) -> int:
     """Run one seed, print its result and return the exit code."""
+    spec = add_requirements(spec, expect, sometimes)
     plan = resolve_plan(spec)
-    coverage = find_coverage(plan.system, spec.workload, spec.nemesis, sometimes)
     reports: dict[Path | None, Path | None] = {}
 
     def execute(asked: Spec) -> Outcome:
@@ -200,18 +206,27 @@ def run_single_seed(
 
     outcome = execute_both_ways(spec, execute)
     run = summarize_run(outcome)
-    decision = decide([run], msgspec.structs.replace(require_limits(spec.limits, expect), coverage=coverage))
-    summary = decision.apply_to(summarize_runs([run]))
+    decision = decide([run], read_requirements(spec))
+    summary = summarize_runs([run])
     if as_json:
-        click.echo(_format_json(summary, decision))
+        click.echo(format_summary_json(summary, decision))
     else:
-        print_run_summary(outcome, reports[outcome.folder])
-        if outcome.other is not None and decision.limits.verdict is Verdict.INVALID:
-            click.echo(f"failed: {decision.limits.reason}")
-    is_explained = run.verdict is Verdict.UNKNOWN or not (as_json or decision.objections)
-    _print_decision(decision, summary, expect, as_json, is_explained=is_explained)
+        shown = _choose_deciding_run(outcome, decision)
+        print_run_summary(shown, reports[shown.folder], decision)
     series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, decision))
     return INTERRUPTED if run.interrupted else decision.exit_code
+
+
+def _choose_deciding_run(outcome: Outcome, decision: Decision) -> Outcome:
+    """Return the run of a seed whose report and command have the seed's outcome, and point `latest` at it."""
+    other = outcome.other
+    if other is None or other.folder is None:
+        return outcome
+    own, others = (decide_run(msgspec.structs.replace(run, other=None)).verdict for run in (outcome, other))
+    if own is decision.verdict or others is not decision.verdict:
+        return outcome
+    store.link_latest(other.folder)
+    return other
 
 
 def run_many_seeds(
@@ -225,10 +240,12 @@ def run_many_seeds(
     guided: bool = False,
     series: SeriesOptions = NO_OPTIONS,
 ) -> int:
-    """Run `runs` seeds, print a line for each and a summary, and return the exit code.
+    """Run `runs` seeds, print the account of the series, and return the exit code.
 
     HTML reports are written only for runs that are not valid. Use `chaos report` for the others.
     """
+    spec = add_requirements(spec, expect)
+    spec = loosen_requirements(spec) if runs > 1 else spec
     plan = resolve_plan(spec)
     coverage = find_coverage(plan.system, spec.workload, spec.nemesis, sometimes)
     seeds = (series.shard or Shard()).select_seeds(range(spec.seed, spec.seed + runs))
@@ -240,29 +257,32 @@ def run_many_seeds(
     watch = FailureWatch(required)
     progress = Progress(quiet=as_json)
     lines: list[RunLine] = []
+    failed: list[int] = []
 
-    def print_run(run: RunLine) -> None:
+    def show_run(run: RunLine) -> None:
         # Drop the coverage data, which only guided search needs and which is much larger than the rest.
         lines.append(msgspec.structs.replace(run, reached={}))
         progress.clear()
         for failure in run.cleanup:
             _print_warning(failure)
-        if not as_json:
-            click.echo(format_one_line_run_result(run))
-        progress.draw_progress_line(f"{len(lines)} of {runs} runs finished")
+        found = ", ".join(dict.fromkeys(finding.name for finding in run.anomalies))
+        result = "above a limit" if run.seed in failed else run.verdict
+        count = f"{len(lines)} of {runs} runs finished, {len(failed)} failed"
+        progress.draw_progress_line(f"{count}; seed {run.seed}: {found or result}")
 
     steering = Steering(spec, runs, guided=guided and can_use_coverage_guided_search(plan))
 
     def handle_finished_run(number: int, run: RunLine) -> None:
         steering.record_finished_run(number, run)
-        print_run(run)
         if watch.has_failed(run):
+            failed.append(run.seed)
             engine.record_failure()
+        show_run(run)
 
     obstacle = ""
     try:
         with progress:
-            engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=print_run)
+            engine.run(steering.generate_guided_specs(), handle_finished_run, cut_short=show_run)
     except UserError as error:
         # An error in one seed must not hide what an earlier seed has found.
         if not any(run.verdict == Verdict.INVALID and watch.has_failed(run) for run in lines):
@@ -271,51 +291,29 @@ def run_many_seeds(
     omitted = ""
     if len(lines) < runs:
         omitted = f"{len(lines)} of {runs} seeds were run: {obstacle or engine.omission_reason}"
-        click.echo(omitted, err=as_json)
+        if as_json:
+            click.echo(omitted, err=True)
     if not obstacle:
         series.finish(engine)
     summary = summarize_runs(lines)
     decision = decide(
         summary.runs, required, doubts=[omitted] if obstacle else engine.list_doubts(len(lines), runs)
     )
-    summary = decision.apply_to(summary)
     if as_json:
-        click.echo(_format_json(summary, decision))
+        click.echo(format_summary_json(summary, decision))
     else:
-        print_models([spec])
-        click.echo(format_campaign_summary(summary, verbose=options.is_verbose()))
-        if decision.limits.readings and decision.verdict is not Verdict.UNKNOWN:
-            click.echo(f"{'passed' if decision.verdict is Verdict.VALID else 'failed'}: {decision.reason}")
-        if kept := next((run.dir for run in lines if run.seed == decision.limits.seed), None):
-            click.echo(f"  report     {kept}/report.html")
-    _print_decision(decision, summary, expect, as_json, is_explained=summary.verdict is Verdict.UNKNOWN)
+        account = build_series_account(
+            summary, decision, models=describe_models([spec]), omitted=omitted, verbose=options.is_verbose()
+        )
+        click.echo(format_account(account, colour=has_colour()))
     series.write_junit("chaos", list_seed_cases(_name_test(spec), summary, decision, omitted))
     if (engine.interrupted and omitted) or any(run.interrupted for run in lines):
         return INTERRUPTED
     return report_start_errors(engine.start_errors, decision.exit_code)
 
 
-def _format_json(summary: Summary, decision: Decision) -> str:
-    readings = decision.limits.readings
-    return format_summary_json(summary, limits=readings) if readings else format_summary_json(summary)
-
-
 def _name_test(spec: Spec) -> str:
     return f"{registry.get_system_display_name(spec.system)} {spec.workload} {spec.nemesis}"
-
-
-def _print_decision(
-    decision: Decision, summary: Summary, expect: tuple[str, ...], as_json: bool, *, is_explained: bool
-) -> None:
-    """Print the comparison with `--expect`, and the reason for `unknown` unless that `is_explained`."""
-    sentence = None if as_json else describe_expectation(summary, expect)
-    if sentence is not None:
-        click.echo(sentence)
-    is_in_json = as_json and summary.verdict is Verdict.UNKNOWN
-    if decision.verdict is Verdict.UNKNOWN and not (
-        is_explained or is_in_json or decision.reason in (sentence or "")
-    ):
-        click.echo(f"unknown: {decision.reason}", err=as_json)
 
 
 def _verify_determinism(spec: Spec, runs: int, as_json: bool) -> int:

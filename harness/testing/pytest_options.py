@@ -7,7 +7,7 @@ from __future__ import annotations
 import json
 import sys
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from ..api.errors import UserError
@@ -26,12 +26,31 @@ class OptionWarning(UserWarning):
     """A warning that an option has no effect."""
 
 
-def report_defaults_and_warnings(resolution: Resolution[RunOptions]) -> RunOptions:
+def print_notice(text: str) -> None:
+    sys.stderr.write(f"chaos: {text}\n")
+
+
+def warn(
+    message: str, show: Callable[[str], None] = print_notice, category: type[Warning] = OptionWarning
+) -> None:
+    """Issue a warning, or pass it to `show` if warnings are errors.
+
+    Otherwise each warning that a release adds would fail the tests that run with `-W error`.
+    """
+    try:
+        warnings.warn(message, category, stacklevel=4)
+    except category:
+        show(message)
+
+
+def report_defaults_and_warnings(
+    resolution: Resolution[RunOptions], show: Callable[[str], None] = print_notice
+) -> RunOptions:
     """Print the chosen defaults to standard error, issue the warnings and return the test."""
     for choice in resolution.choices:
-        sys.stderr.write(f"chaos: {choice}\n")
+        print_notice(choice)
     for warning in resolution.warnings:
-        warnings.warn(warning, OptionWarning, stacklevel=3)
+        warn(warning, show)
     return resolution.test
 
 
@@ -65,7 +84,7 @@ def parse_pytest_chaos_option_values(words: Iterable[str]) -> dict[str, Any]:
                 f"--chaos set={text.partition('=')[0]} is given with different values: "
                 "only the last one is used"
             )
-            warnings.warn(message, OptionWarning, stacklevel=2)
+            warn(message)
         found[name] = value if name not in found else [*_wrap_in_list_if_needed(found[name]), value]
     return found
 

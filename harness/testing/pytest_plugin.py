@@ -16,7 +16,6 @@ match runs on the command line. Run directories are created in pytest's temporar
 from __future__ import annotations
 
 import sys
-import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
@@ -28,8 +27,7 @@ from ..api import registry
 
 if TYPE_CHECKING:
     from ..api.spec import Spec
-    from ..campaign.decision import Requirements
-    from ..campaign.limits import LimitCheck
+    from ..campaign.decision import Decision, Requirements
     from ..campaign.resolution import Resolution
     from ..campaign.tally import Summary
     from .live_cluster import Running
@@ -196,7 +194,8 @@ class Chaos:
         try:
             overrides = parse_pytest_chaos_option_values(self._words)
             test = report_defaults_and_warnings(
-                resolve(options, RunOptions(), defaults=self._options, overrides=overrides, kind="option")
+                resolve(options, RunOptions(), defaults=self._options, overrides=overrides, kind="option"),
+                self._show_remarks,
             )
             test = msgspec.structs.replace(test, seeds=self._seeds or test.seeds)
             spec, required = test.to_run_spec(), test.to_requirements()
@@ -209,6 +208,7 @@ class Chaos:
     ) -> Summary:
         """Run a stored test specification and fail the test if it shows an anomaly.
 
+        A run directory keeps the limits and the expected anomalies of its test. `expect` replaces the latter.
         `spec` is JSON text (as written by `chaos shrink`), a run directory, or a `Spec` from
         `harness.testing.strategies`. On a non-deterministic backend, use `times` to repeat the run until it
         fails. A stored test may be `unknown` only for too little activity, because a minimized run has too
@@ -217,19 +217,28 @@ class Chaos:
         The test then passes with a warning.
         """
         __tracebackhide__ = True
+        import msgspec
+
+        from ..api.errors import UserError
         from ..api.spec import Spec
+        from ..campaign.conditions import add_requirements, loosen_requirements, read_requirements
         from ..campaign.decision import require_no_recurrence
-        from .pytest_options import OptionWarning
+        from .pytest_options import warn
         from .recorded_failure import load_recorded_failure, warn_not_reproduced
 
         if self._words:
             message = "--chaos has no effect on chaos.replay, which runs the stored specification"
-            warnings.warn(message, OptionWarning, stacklevel=2)
+            warn(message, self._show_remarks)
         read, origin = load_recorded_failure(spec, self._test_file)
+        read, seeds = add_requirements(read, tuple(expect)), self._seeds or seeds
+        try:
+            stored = read_requirements(read)
+            read = loosen_requirements(read) if seeds > 1 else read
+        except UserError as error:
+            raise pytest.UsageError(f"chaos.replay: {error}") from None
         # A generated schedule may well prevent the recovery.
-        required = require_no_recurrence(
-            expect, self._seeds or seeds, allow_unrecovered=isinstance(spec, Spec)
-        )
+        required = require_no_recurrence(stored.expect or (), seeds, allow_unrecovered=isinstance(spec, Spec))
+        required = msgspec.structs.replace(required, limits=stored.limits, coverage=stored.coverage)
         if origin is not None:
             sys.stderr.write(f"chaos.replay: {origin}\n")
         fallback = origin if registry.is_simulated(read.backend) else None
@@ -250,7 +259,7 @@ class Chaos:
         from ..campaign.decision import decide
         from ..campaign.engine import run_spec_with_each_seed
         from ..campaign.expect import format_as_key
-        from ..campaign.expected_results import describe_expectation, validate_expected_anomalies
+        from ..campaign.expected_results import describe_comparison, validate_expected_anomalies
         from ..campaign.runs import list_advice_of_series, list_findings
         from ..campaign.tally import summarize_runs
         from ..run.planning.plan import pin_former_defaults, resolve_plan
@@ -274,63 +283,30 @@ class Chaos:
         except UserError as error:
             raise pytest.UsageError(str(error)) from None
         decision = decide(summary.runs, required, doubts=doubts)
-        summary = decision.apply_to(summary)
-        sentence = describe_expectation(summary, expect, format_as_key)
-        if decision.objections:
-            if decision.verdict is Verdict.UNKNOWN:
-                heading += f"unknown: {decision.reason}\n"
-            pytest.fail(heading + format_failure_message(summary, sentence), pytrace=False)
-        if not decision.limits:
-            pytest.fail(_describe_limits(decision.limits, summary), pytrace=False)
+        if decision.verdict is not Verdict.VALID:
+            pytest.fail(heading + _format_account(summary, decision), pytrace=False)
         remarks = [entry for entry in list_advice_of_series(summary.runs) if not entry.anomalies]
         lines = format_entries(remarks) + format_hazards(summary.not_shown or ())
         if any(map(decision.expected.is_related, list_findings(summary.runs))):
-            lines.append(str(sentence))
+            lines.append(describe_comparison(decision, format_as_key))
         if lines:
             self._show_remarks("\n".join(lines))
         return summary
 
 
-def _describe_limits(limits: LimitCheck, summary: Summary) -> str:
-    from ...reports.hazards import format_hazards
+def _format_account(summary: Summary, decision: Decision) -> str:
+    """Return the account of a test's only run, or else of its series, as the terminal shows them."""
+    from ...reports.account.build import build_account
+    from ...reports.account.failed_runs import read_stored_run
+    from ...reports.account.series import build_series_account
     from ...reports.hooks import try_write_report
+    from ...reports.terminal import format_account
+    from ..campaign.expect import format_as_key
 
-    details = format_hazards(summary.not_shown or ())
-    for run in summary.runs:
-        if run.seed == limits.seed and run.dir:
-            try_write_report(Path(run.dir))
-            details = [_format_stored_run_summary(Path(run.dir))]
-    return "\n".join([limits.reason, *details])
-
-
-def format_failure_message(summary: Summary, expectation: str | None = None) -> str:
-    """Return the pytest failure message: the terminal summary of the first failing run, and one line each
-    for up to nine more.
-    """
-    import click
-
-    from ...reports.campaign_text import format_campaign_summary, format_one_line_run_result
-    from ..api.results import Verdict
-
-    bad = [run for run in summary.runs if run.verdict is not Verdict.VALID]
-    worst = sorted(bad, key=lambda run: (run.verdict is not Verdict.INVALID, run.seed))
-    parts = [] if expectation is None else [expectation]
-    if worst:
-        parts.append(_format_stored_run_summary(Path(worst[0].dir or "")))
-        parts += [format_one_line_run_result(run) for run in worst[1:10]]
-    if len(summary.runs) > 1:
-        parts.append(format_campaign_summary(summary, verbose=False))
-    # pytest copies the message into files, such as its JUnit report.
-    return click.unstyle("\n".join(part for part in parts if part))
-
-
-def _format_stored_run_summary(folder: Path) -> str:
-    import msgspec
-
-    from ...reports.terminal import format_run_summary
-    from ..run.stored import store
-
-    result = store.read_result(folder, dict)
-    spec = msgspec.json.decode((folder / store.SPEC).read_bytes())
-    report = folder / "report.html"
-    return str(format_run_summary(result, spec, report if report.exists() else None, colour=False))
+    directory = summary.runs[0].dir if len(summary.runs) == 1 else None
+    if not (directory and (stored := read_stored_run(directory))):
+        return format_account(build_series_account(summary, decision, format_items=format_as_key))
+    report: Path | None = Path(directory, "report.html")
+    if not Path(directory, "report.html").exists():
+        report = try_write_report(Path(directory))[0]
+    return format_account(build_account(*stored, report, decision=decision, format_items=format_as_key))

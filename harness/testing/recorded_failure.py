@@ -4,7 +4,6 @@ and fault times if it no longer recurs.
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from pathlib import Path
 
@@ -13,7 +12,7 @@ import pytest
 
 from ...reports.retention import report_or_remove
 from ..api.errors import UserError
-from ..api.spec import Spec
+from ..api.spec import Spec, drop_requirements
 from ..campaign.engine import Engine
 from ..campaign.nearby_runs import NearbySearch
 from ..campaign.runs import RunLine
@@ -21,6 +20,7 @@ from ..campaign.shrink.adapter_path import find_exported_adapter
 from ..run.outcome import load_stored_run_outcome
 from ..run.stored import store
 from ..run.stored.build_id import NOT_REPRODUCED, describe_other_build
+from .pytest_options import warn
 
 
 class NotReproducedWarning(UserWarning):
@@ -49,16 +49,18 @@ def load_recorded_failure(given: str | Path | Spec, test_file: Path | None) -> t
             folder = store.find_run_directory(Path(given))
             spec = msgspec.structs.replace(store.read_replay_spec(folder), config={})
             outcome = load_stored_run_outcome(folder)
-            return spec, describe_other_build(
-                spec.chaos_version
-            ) if outcome and outcome.result.anomalies else None
+            has_anomalies = outcome is not None and outcome.result.anomalies
+            return spec, describe_other_build(spec.chaos_version) if has_anomalies else None
         spec = msgspec.json.decode(given, type=Spec)
         build = msgspec.json.decode(given, type=_ExportedSpec).build
     except UserError as error:
         raise pytest.UsageError(str(error)) from None
     except msgspec.MsgspecError as error:
         raise pytest.UsageError(f"chaos.replay: not a specification: {error}") from None
-    spec = msgspec.structs.replace(spec, system=find_exported_adapter(spec.system, test_file))
+    # An exported test must fail while its anomaly occurs, whatever the limits of the run that it came from.
+    spec = msgspec.structs.replace(
+        drop_requirements(spec), system=find_exported_adapter(spec.system, test_file)
+    )
     return spec, describe_other_build(spec.chaos_version, build) if spec.chaos_version else None
 
 
@@ -70,10 +72,7 @@ def warn_not_reproduced(origin: str, show: Callable[[str], None]) -> None:
         f"the failure was {NOT_REPRODUCED}, which does not show that its bug is fixed. It was {origin}. "
         "Check that the test fails without your fix, and record it again with `chaos shrink`"
     )
-    try:
-        warnings.warn(message, NotReproducedWarning, stacklevel=3)
-    except NotReproducedWarning:
-        show(message)
+    warn(message, show, NotReproducedWarning)
 
 
 def search_nearby_runs(spec: Spec, root: Path) -> RunLine | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from pathlib import Path
 
 import msgspec
@@ -15,6 +15,9 @@ from ...harness.api.impact import Impact
 from ...harness.api.settings import format_setting_value
 from ...harness.api.spec import Spec
 from ...harness.api.text.formatting import format_count
+from ...harness.campaign.decision import Decision
+from ...harness.campaign.expect import format_as_option
+from ...harness.campaign.expected_results import FormatItems, describe_comparison
 from ...harness.run.checking.advice import collect_advice, read_advice, read_remarks
 from ...harness.run.stored.repro import format_repro_command, update_repro_command
 from ..advice import LABEL_WIDTH, Line
@@ -44,8 +47,9 @@ from ..tested import (
 from .failure import Stored, build_failure, describe_extent, group_by_name, sort_anomalies
 from .faults import Anomalies, build_fault_table, format_amount
 from .figures import list_figures
-from .limits import list_limit_rows
+from .limits import describe_reading
 from .model import Account, FaultTable
+from .outcome import Answer, apply_decision, decide_stored, sort_readings
 
 OUTCOMES = {"ok": "successful", "fail": "failed", "info": "with an unknown outcome"}
 MAX_SIGNATURES = 5
@@ -54,34 +58,24 @@ _LABELLED = re.compile(r"(\w+) {2,}(.+)", re.DOTALL)
 
 
 def build_account(
-    result: Stored, spec: Stored, report: Path | None = None, *, verbose: bool = False
+    result: Stored,
+    spec: Stored,
+    report: Path | None = None,
+    *,
+    verbose: bool = False,
+    decision: Decision | None = None,
+    format_items: FormatItems = format_as_option,
 ) -> Account:
     """Return the account of a run. `spec` is empty for a history file, and `report` is the HTML report.
 
     `verbose` adds all steps and all faults, and the details that otherwise only the HTML report has.
+    `decision` is that of a test whose requirements differ from the stored ones.
     """
-    verdict = str(result.get("verdict", "unknown"))
-    anomalies = sort_anomalies(
-        [one for checked in get_checker_results(result) for one in checked.get("anomalies") or ()]
-    )
-    violations = [anomaly for anomaly in anomalies if not anomaly.get("allowed") and verdict == "invalid"]
+    decision = decision or decide_stored(result, spec)
+    answer = build_answer(result, spec, decision, verbose=verbose, format_items=format_items)
+    violations = list_violations(result, first=decision.comparison.unexpected)
     repro = _build_repro_command(str(result.get("repro") or ""), spec)
-
-    if verdict == "valid":
-        headline, reasons = _describe_valid(result, spec, anomalies, verbose)
-    elif verdict == "invalid":
-        headline, reasons = _describe_invalid(result, violations)
-    else:
-        headline, reasons = _describe_unknown(result, is_file=not repro)
-    reasons += [Line("panic", text) for text in describe_server_failures(result)]
-
     impact = read_impact(result)
-    limits = list_limit_rows(spec.get("limits"), impact)
-    if limits and (limits[0].outcome == "failed" or (limits[0].outcome, verdict) == ("unknown", "valid")):
-        deciding = limits.pop(0)
-        reasons[:0] = [Line("fault", deciding.fault), Line("checks", headline)]
-        verdict, headline = deciding.outcome, f"{deciding.outcome}: {deciding.sentence}"
-    reasons += [Line("limit", limit.sentence) for limit in limits]
 
     consequences = map_to_causes(group_by_name(violations))
     causes = [anomaly for anomaly in violations if anomaly.get("name") not in consequences]
@@ -100,19 +94,56 @@ def build_account(
     advice = collect_advice(violations, read_remarks(result.get("results") or ()))
     is_first_shown = bool(violations and read_advice(violations[0]))
     return Account(
-        verdict=verdict,
-        headline=headline + describe_omitted_scenarios([result]),
+        verdict=answer.verdict,
+        outcome=decision.outcome,
+        headline=answer.headline + describe_omitted_scenarios([result]),
         scope=_describe_scope(
             result, spec, impact, has_total=bool(violations and violations[0].get("total"))
         ),
-        reasons=tuple(line for line in reasons if line.text),
+        reasons=tuple(answer.reasons),
         failure=build_failure(result, violations, verbose=verbose) if violations else None,
         faults=table,
         checklist=tuple(build_checklist_rows(result)),
         notes=tuple(line for line in notes if line.text),
         advice=tuple(advice[is_first_shown:]),
-        next_steps=tuple(_list_next_steps(verdict, result, spec, repro, report)),
+        next_steps=tuple(_list_next_steps(answer.verdict, result, spec, repro, report)),
     )
+
+
+def build_answer(
+    result: Stored,
+    spec: Stored,
+    decision: Decision,
+    *,
+    verbose: bool = False,
+    format_items: FormatItems = format_as_option,
+) -> Answer:
+    """Return the first line of a run's account, and the reasons that stand below it."""
+    verdict = str(result.get("verdict", "unknown"))
+    if verdict == "valid":
+        headline, reasons = _describe_valid(result, spec, _list_anomalies(result), verbose)
+    elif verdict == "invalid":
+        headline, reasons = _describe_invalid(result, list_violations(result))
+    else:
+        headline, reasons = _describe_unknown(result, is_file=not (result.get("repro") or spec.get("system")))
+    reasons += [Line("panic", text) for text in describe_server_failures(result)]
+
+    impact = read_impact(result)
+    limits = [describe_reading(reading, impact) for reading in sort_readings(decision.limits.readings)]
+    comparison = describe_comparison(decision, format_items)
+    return apply_decision(Answer(verdict, headline, reasons), decision, limits, comparison)
+
+
+def list_violations(result: Stored, first: Container[str] = ()) -> list[Stored]:
+    """Return the violations of a run, beginning with those named in `first` and then with the most severe."""
+    anomalies = _list_anomalies(result) if result.get("verdict") == "invalid" else []
+    violations = (anomaly for anomaly in anomalies if not anomaly.get("allowed"))
+    return sorted(violations, key=lambda anomaly: anomaly.get("name") not in first)
+
+
+def _list_anomalies(result: Stored) -> list[Stored]:
+    checked = get_checker_results(result)
+    return sort_anomalies([anomaly for each in checked for anomaly in each.get("anomalies") or ()])
 
 
 def list_confirmations(result: Stored) -> Iterator[Line]:

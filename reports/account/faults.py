@@ -101,26 +101,6 @@ def build_fault_table(
     return FaultTable(headings=tuple(HEADINGS[kind] for kind in kinds), rows=kept, footnote=footnote)
 
 
-def describe_costliest(impacts: Mapping[int, Impact]) -> str:
-    """Describe the costliest fault of some runs, which are given by seed. Return "" if none cost anything."""
-    costs = []
-    for seed, impact in impacts.items():
-        kinds = _choose_columns(impact, only_output=False)
-        for episode in list_episodes(impact, kinds):
-            cells = {
-                kind: _format_stop(episode, kind, impact) for kind in kinds if episode.find_longest_s(kind)
-            }
-            parts = [
-                *_list_harm(episode, impact, kinds, {}, verbose=False),
-                *(f"{HEADINGS[kind]} for {cell}" for kind, cell in cells.items()),
-            ]
-            names = " and ".join(_name_fault(span, verbose=False) for span in episode.spans)
-            if parts:
-                text = f"seed {seed}, at {episode.start_s:.1f} s, {names}: {'; '.join(parts)}"
-                costs.append((_rank(episode, kinds), text))
-    return max(costs, key=lambda cost: cost[0])[1] if costs else ""
-
-
 def format_stop(bounds: Bounds, *, until_healed: bool = False) -> Cell:
     """Return the length of an outage. Bounds that the probes cannot tell apart are one figure."""
     low, high = bounds

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import NamedTuple
 
 from ...harness.api.impact import FaultSpan, Impact
 from ...harness.api.results import Verdict
-from ...harness.campaign.conditions import measure_limits
+from ...harness.campaign.decision import OUTCOMES
 from ...harness.campaign.limits import Reading
 from .faults import build_fault_table
 
-OUTCOMES = {Verdict.INVALID: "failed", Verdict.UNKNOWN: "unknown", Verdict.VALID: "passed"}
-"""In the order in which they are reported."""
 _OUTAGES = {"writes": "write outage", "reads": "read outage", "output": "stop of the output"}
 
 
@@ -26,13 +24,6 @@ class LimitRow(NamedTuple):
     """The figure and the limit together, with the reason for an `unknown` outcome."""
     fault: str = ""
     """The faults that broke the limit, with their time."""
-
-
-def list_limit_rows(stored: Mapping[str, str] | None, impact: Impact | None) -> list[LimitRow]:
-    """Return the limits that a run has stored in its specification, the broken ones first."""
-    readings = measure_limits(stored or {}, impact)
-    worst_first = sorted(readings, key=lambda reading: [*OUTCOMES].index(reading.verdict))
-    return [describe_reading(reading, impact) for reading in worst_first]
 
 
 def describe_reading(reading: Reading, impact: Impact | None = None) -> LimitRow:

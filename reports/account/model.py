@@ -95,17 +95,30 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     """Further advice, the faults that it needs, and the other anomalies."""
 
 
+class FailedSeed(msgspec.Struct, frozen=True, kw_only=True):
+    """A run of a series that did not pass."""
+
+    heading: str
+    """The seed, with its unexpected anomalies and the limits that it broke."""
+    failure: Failure | None
+    lines: tuple[Line, ...]
+
+
 class Account(msgspec.Struct, frozen=True, kw_only=True):
-    """The account of one run, with its parts in the order in which to show them."""
+    """The account of one run or of a series, with its parts in the order in which to show them."""
 
     verdict: str
-    """That of the checkers, unless a limit decides the run: it is then `failed` or `unknown`."""
+    """That of the checkers, unless something else keeps the test from passing: then `failed` or `unknown`."""
+    outcome: str = "unknown"
+    """That of the test, which the exit code shows: `passed`, `failed` or `unknown`."""
     headline: str
     """It begins with the verdict, and for a failure continues with the anomaly's name. Scripts read both."""
     scope: str
     """The size of the test, such as `987 inputs, 4 faults, 60 s simulated, seed 0`."""
     reasons: tuple[Line, ...] = ()
     """The lines that belong directly below the headline."""
+    tables: tuple[Table, ...] = ()
+    """The runs of a series that did not pass, and the totals of its scenarios."""
     failure: Failure | None = None
     faults: FaultTable | None = None
     checklist: tuple[ChecklistRow, ...] = ()
@@ -115,3 +128,5 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     """The advice for anomalies other than `failure`, and the remarks."""
     next_steps: tuple[Line, ...] = ()
     """The commands to run and the reports to read next."""
+    last_line: str = ""
+    """The outcome of a series again, for the scripts that read its last line."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
@@ -17,16 +16,16 @@ from msgspec.structs import replace
 
 from ...harness.api.bugs.hazards import UnshownHazard
 from ...harness.api.text.formatting import format_count, shorten_path
+from ...harness.campaign.decision import OUTCOMES, describe_counts
 from ...harness.campaign.limits import Reading
 from ...harness.run.checking.advice import AdviceEntry
 from ..advice import Line
-from ..checklist import build_checklist_rows
-from ..findings import split_summary
 from ..hazards import read_hazards
-from ..impact import read_impact
-from .failure import Stored, build_failure
-from .limits import OUTCOMES, LimitRow, describe_reading
-from .model import Failure, Table
+from .failed_runs import build_seed_table, explain_run, list_new_failures
+from .failure import Stored
+from .limits import describe_reading
+from .model import FailedSeed, Table
+from .series import list_limits
 
 MAX_CELL_LENGTH = 44
 """A longer reason for a test that has not passed stands only below the table."""
@@ -50,16 +49,6 @@ class Measurement(NamedTuple):
     limit: str = ""
 
 
-class FailedSeed(msgspec.Struct, frozen=True, kw_only=True):
-    """A run that fails its test."""
-
-    heading: str
-    """The seed, with its unexpected anomalies or the limit that it broke."""
-    failure: Failure | None
-    """Only the first run of a test has steps, because each report has its own."""
-    lines: tuple[Line, ...]
-
-
 class TestAccount(msgspec.Struct, frozen=True, kw_only=True):
     __test__ = False
 
@@ -74,6 +63,7 @@ class TestAccount(msgspec.Struct, frozen=True, kw_only=True):
     reasons: tuple[str, ...]
     """The parts of `message` that neither the table nor `seeds` has."""
     seeds: tuple[FailedSeed, ...]
+    """The first failed run, and each other one that has found something new."""
     details: tuple[Line, ...]
     """The findings of a search, or the lines below `tables`."""
     advice: tuple[AdviceEntry, ...]
@@ -125,48 +115,69 @@ def build_suite_account(results: Sequence[Stored], seconds: float, closing: Clos
 
 
 def build_test_account(result: Stored) -> TestAccount:
-    outcome, failures = result["outcome"], result["failures"]
+    outcome, failures, runs = result["outcome"], result["failures"], result.get("runs", 0)
     finding = result.get("finding", result["reason"])
-    impacts = {failure["run"]["seed"]: read_impact(failure["run"]) for failure in failures}
     readings = msgspec.convert(result.get("limits") or (), list[Reading])
-    limits = [(reading.seed, describe_reading(reading, impacts.get(reading.seed))) for reading in readings]
+    rows = [describe_reading(reading) for reading in readings]
+    limits = list_limits(readings, result.get("exceeded", {}), runs)
+    deciding = [row for row in limits if row.outcome != "passed" or outcome == "passed"]
 
-    cell = finding
-    if outcome != "passed" and len(finding) > MAX_CELL_LENGTH:
-        names = ", ".join(failures[0].get("unexpected") or () if failures else ())
-        cell = names if 0 < len(names) <= MAX_CELL_LENGTH else "see below"
-    measurements = [Measurement(cell)] if cell else []
-    measurements += [Measurement(row.measured, row.limit) for _, row in limits]
+    findings = _list_findings(result, finding)
+    measurements = [*map(Measurement, findings), *(Measurement(row.measured, row.limit) for row in rows)]
     if (outage_s := result.get("outage_s")) and not limits:
         measurements.append(Measurement(f"longest outage {outage_s:.1f} s"))
 
-    deciding = [(seed, row) for seed, row in limits if row.outcome != "passed" or outcome == "passed"]
-    broken = [(seed, row) for seed, row in deciding if row.outcome == "failed" and seed in impacts]
-    reasons = [finding] if finding != cell else []
-    reasons += [_name_seed(*limit) for limit in deciding if limit not in broken and outcome != "passed"]
-    seeds = [
-        _describe_seed(failure, [row for seed, row in broken if seed == failure["run"]["seed"]], not place)
-        for place, failure in enumerate(failures)
+    # The heading of a test's only run has the limits that it broke.
+    is_in_table = finding in findings or finding == _count_unexpected(result)
+    reasons = [] if is_in_table or not finding else [finding]
+    reasons += [
+        row.sentence for row in deciding if row.outcome == "unknown" or (row.outcome == "failed" and runs > 1)
     ]
+    table = (
+        build_seed_table(failures, result["failed_runs"]) if "failed_runs" in result and runs > 1 else None
+    )
+    seeds = [*map(explain_run, list_new_failures(failures))]
+    seeds[1:] = map(_omit_steps, seeds[1:])
     return TestAccount(
         name=result["name"],
         outcome=outcome,
-        runs=result.get("runs", 0),
+        runs=runs,
         seconds=result.get("seconds", 0.0),
-        message="; ".join(filter(None, (finding, *(_name_seed(*limit) for limit in deciding)))),
+        message="; ".join(filter(None, (finding, *(row.sentence for row in deciding)))),
         measurements=tuple(measurements),
         reasons=tuple(reasons),
         seeds=tuple(seeds),
         details=(*_label_details(result), *(Line(*each) for each in result.get("remarks", ()))),
-        tables=tuple(Table(**each) for each in result.get("tables", ())),
+        tables=(*(Table(**each) for each in result.get("tables", ())), *filter(None, [table])),
         advice=msgspec.convert(result.get("advice") or (), tuple[AdviceEntry, ...]),
         notes=tuple(line for note in result.get("notes", ()) for line in _label_note(note)),
         hazards=tuple(read_hazards(result)),
     )
 
 
-def _name_seed(seed: int | None, limit: LimitRow) -> str:
-    return limit.sentence if seed is None else f"seed {seed}: {limit.sentence}"
+def _list_findings(result: Stored, finding: str) -> list[str]:
+    """Return the rows of the table for what a test has found, besides those of its limits."""
+    names = _list_unexpected(result)
+    if names and "failed_runs" in result and result["runs"] > 1:
+        return [describe_counts({name: result["found"][name]}, result["runs"]) for name in names]
+    if result["outcome"] == "passed" or len(finding) <= MAX_CELL_LENGTH:
+        return [finding] if finding else []
+    return names or ["see below"]
+
+
+def _list_unexpected(result: Stored) -> list[str]:
+    return [*dict.fromkeys(name for failed in result["failures"] for name in failed.get("unexpected") or ())]
+
+
+def _count_unexpected(result: Stored) -> str:
+    counts = {name: result.get("found", {}).get(name) for name in _list_unexpected(result)}
+    return describe_counts(counts, result["runs"]) if counts and "failed_runs" in result else ""
+
+
+def _omit_steps(seed: FailedSeed) -> FailedSeed:
+    """Keep only the example of a run's failure, because its report has the rest."""
+    failure = seed.failure and replace(seed.failure, meaning="", steps=(), explanation=(), price=None)
+    return replace(seed, failure=failure)
 
 
 def _label_note(note: str) -> list[Line]:
@@ -187,52 +198,6 @@ def _label_details(result: Stored) -> Iterator[Line]:
             yield Line("next", detail, is_command=True)
         else:
             yield Line("found", detail)
-
-
-def _describe_seed(failed: Stored, limits: Sequence[LimitRow], is_first: bool) -> FailedSeed:
-    run, anomaly = failed["run"], failed.get("anomaly")
-    # Results of releases before 0.13 do not tell the expected anomalies apart.
-    names = failed.get("unexpected", [found["name"] for found in run["anomalies"]])
-    unexpected = [found for found in run["anomalies"] if found["name"] in names]
-
-    failure = None
-    if anomaly:
-        # The advice of all runs follows the last of them.
-        whole = build_failure({**run, "repro": failed["repro"]}, [anomaly])
-        failure = replace(whole, further=())
-        if not is_first:
-            failure = replace(failure, meaning="", steps=(), explanation=(), price=None)
-
-    lines = [Line("fault", limit.fault) for limit in limits]
-    lines += [
-        Line("also" if anomaly else "found", f"{found['name']}: {split_summary(found['summary'])[0]}")
-        for found in unexpected[bool(anomaly) :]
-    ]
-    lines += [Line("signature", found.get("signature", "")) for found in unexpected]
-    lines += _list_facts(failed)
-    what = [*(limit.sentence for limit in limits), ", ".join(names)]
-    return FailedSeed(
-        heading=f"seed {run['seed']}: {'; '.join(filter(None, what)) or run.get('reason') or 'invalid'}",
-        failure=failure,
-        lines=tuple(line for line in dict.fromkeys(lines) if line.text),
-    )
-
-
-def _list_facts(failed: Stored) -> Iterator[Line]:
-    """Yield the failed scenarios of a run, its flaws, whether it failed again, and how to look into it."""
-    run = failed["run"]
-    for row in build_checklist_rows(run):
-        if row.status == "failed":
-            yield Line("scenario", ": ".join(filter(None, (row.name, row.description))))
-    flaws = dict.fromkeys(name for found in run["anomalies"] for name in found.get("flaws") or ())
-    yield Line("flaw", ", ".join(flaws))
-    yield Line("rerun", failed["again"])
-
-    yield Line("reproduce", failed["repro"], is_command=True)
-    if report := failed.get("report"):
-        yield Line("report", report, is_command=True)
-    elif (folder := run.get("dir")) and Path(folder).exists():
-        yield Line("kept", shorten_path(folder), is_command=True)
 
 
 def _merge_notes(tests: Sequence[TestAccount]) -> Iterator[Line]:

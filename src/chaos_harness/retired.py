@@ -23,6 +23,7 @@ REGISTER_ANOMALIES = ("nonlinearizable", "ryw-violation", "nonmonotonic-read")
 BOOTSTRAP = '--bootstrap-server "$BROKER"'
 LAST_REPLICA_LIMIT = "Without eligible leader replicas, the last in-sync replica can lose data (KIP-966)"
 LAST_REPLICA_ADVICE = "Upgrade to Kafka 4.0 or later in KRaft mode and enable eligible leader replicas"
+VERDICT_COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 REQUIREMENTS: dict[str, str] = {}
 
 
@@ -86,3 +87,29 @@ def _list_kafka_commands(means: Any, name: str, value: str, **fields: Any) -> li
 
     parts = order_steps([Action(means, "", name, value, **fields)], brokers=1)
     return [step.command for advice in parts for step in advice.steps if step.command]
+
+
+def format_campaign_summary(summary: Any, relevant: Any = None, *, verbose: bool = True) -> str:
+    from .harness.campaign.decision import Requirements
+    from .harness.campaign.expected_results import decide_summary
+    from .reports.account.series import build_series_account
+    from .reports.terminal import format_account
+
+    decision = decide_summary(summary, Requirements())
+    return format_account(build_series_account(summary, decision, verbose=verbose))
+
+
+def format_failure_message(summary: Any, expectation: str | None = None) -> str:
+    return "\n".join(filter(None, (expectation, format_campaign_summary(summary, verbose=False))))
+
+
+def format_one_line_run_result(run: Any) -> str:
+    found = ", ".join(finding.name for finding in run.anomalies)
+    return f"seed {run.seed:<6} {run.verdict.value:<8} {found or run.reason or ''}".rstrip()
+
+
+def format_checklist_totals(runs: Iterable[Any]) -> list[str]:
+    from .reports.checklist import list_checklist_totals
+
+    rows = [f"  {name}  {totals}" for name, totals in list_checklist_totals(runs)]
+    return ["checklist (runs):", *rows] if rows else []

@@ -71,5 +71,7 @@ def test_valid_seeds_leave_no_runs_behind(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-c", code, *asked.split()], cwd=tmp_path, capture_output=True, text=True
     )
-    assert (done.returncode, "2 runs: 2 valid" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert (done.returncode, done.stdout.startswith("valid") and "2 runs" in done.stdout) == (0, True), (
+        done.stdout + done.stderr
+    )
     assert list((tmp_path / "chaos-runs").iterdir()) == []

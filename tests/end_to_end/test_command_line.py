@@ -114,9 +114,9 @@ def test_many_seeds_on_all_cores(out: Path) -> None:
     assert run.exit_code == 0
     assert [r["seed"] for r in told["runs"]] == [10, 11, 12, 13, 14]
     assert len(list(out.glob("2*"))) == 5
-    text = chaos_test(out, "--runs", "2").stdout
-    assert "2 runs: 2 valid" in text
-    assert "never reached: never" in text
+    text = chaos_test(out, "--runs", "2", "--verbose").stdout
+    assert text.startswith("valid: no violation in 2 runs")
+    assert "unreached  never" in text
 
 
 @pytest.mark.long

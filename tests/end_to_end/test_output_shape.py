@@ -16,10 +16,14 @@ ROOT = Path(__file__).parents[2]
 SMALL = "--system quorum --workload write-once --nemesis power-all --time-limit 8 --rate 10"
 LOSING = f"{SMALL} --set commitlog.sync=periodic"
 LABELLED = re.compile(r"  (\S.{9}) \S")
-NEXT_STEPS = {"next", "report", "reproduce", "confirm"}
+NEXT_STEPS = {"next", "page", "report", "reproduce", "confirm"}
 COMMANDS = {
     f"test {SMALL}": "valid: ",
     f"test {LOSING}": "invalid: lost-write ",
+    f"test {SMALL} --seeds 2 --jobs 1": "valid: ",
+    f"test {LOSING} --seeds 2 --jobs 1": "invalid: ",
+    "runs bad": "1 run, ",
+    "compare good/latest bad/latest": "the first run passed, ",
     "shrink bad/latest --runs 6 --jobs 1": "lost-write: ",
     "list": "chaos has ",
     "doctor --on local": "ready: local",

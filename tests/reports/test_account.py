@@ -77,22 +77,25 @@ def list_stored_figures(result, spec):
     return figures | {figure.replace(",", "") for text in texts for figure in NUMBER.findall(text)}
 
 
-def check_account(result, spec):
-    account = build_account(result, spec)
-    text = format_account(account)
-    assert text.startswith(result["verdict"])
-    assert account.failure is None or len(account.failure.steps) <= 5
-
+def list_printed_figures(account):
+    """Return the figures outside the commands, and check that only those and paths are too wide."""
     lines = (*account.reasons, *account.notes, *account.next_steps)
     commands = [line.text for line in lines if line.is_command]
-    prose = [
-        line for line in text.splitlines() if not any(command in line for command in commands if command)
-    ]
+    printed = format_account(account).splitlines()
+    prose = [line for line in printed if not any(command in line for command in commands if command)]
     assert [line for line in prose if len(line) > 100 and not re.search(r"\S*/\S{40}|\S{40}/", line)] == []
 
     unwrapped = FIXED_TEXT.sub("", re.sub(r"(?<=\d)\n +(?=more)", " ", "\n".join(prose)))
-    printed = {figure.replace(",", "") for figure in NUMBER.findall(unwrapped)}
-    assert printed - list_stored_figures(result, spec) == set(), text
+    return {figure.replace(",", "") for figure in NUMBER.findall(unwrapped)}
+
+
+def check_account(result, spec):
+    account = build_account(result, spec)
+    text = format_account(account)
+    is_above_limit = spec.get("limits") and "above the limit" in " ".join(text.split())
+    assert text.startswith("failed" if is_above_limit else result["verdict"])
+    assert account.failure is None or len(account.failure.steps) <= 5
+    assert list_printed_figures(account) - list_stored_figures(result, spec) == set(), text
 
     impact = result.get("impact") or {}
     for kind in ("writes", "reads") if spec.get("workload") != "program" else ():

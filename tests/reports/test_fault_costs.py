@@ -132,10 +132,6 @@ def test_many_faults_show_the_costliest_in_order_of_time():
     assert [row.names[0] for row in table.rows] == ["f1", "f3", "f4", "f5", "f6", "f7"]
     assert table.footnote.startswith("--verbose lists 2 more faults.")
     assert len(list_rows(impact, verbose=True)) == len(costs)
-    assert account.describe_costliest({4: run(fault()), 5: impact}).startswith(
-        "seed 5, at 140.0 s, f7: 1 ack"
-    )
-    assert account.describe_costliest({4: run(fault())}) == ""
 
 
 def test_every_unprovoked_outage_has_a_row():
@@ -198,7 +194,6 @@ def test_a_fault_is_not_blamed_for_writes_that_all_came_after_it(later, is_blame
     lines = print_lines(impact)
     assert ("^ 2 acknowledged writes lost" in lines) == is_blamed
     assert ("loss 2 writes lost; 2 sent while no fault was active" in lines) != is_blamed
-    assert bool(account.describe_costliest({0: impact})) == is_blamed
 
 
 def test_a_row_names_the_anomalies_that_arose_during_it():

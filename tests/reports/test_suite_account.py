@@ -26,7 +26,7 @@ from chaos_harness.reports.ci_text import SuiteTable, format_ending
 from tests.seeds import examples
 
 STORED_RUNS = sorted(path.parent for path in (Path(__file__).parents[1] / "released").rglob("result.json"))
-COMMAND = re.compile(r" +(reproduce|report|kept|to see it|run|check|signature) ")
+COMMAND = re.compile(r" +(reproduce|report|kept|to see it|run|check|signature|next|confirm) ")
 
 
 class Replayer:

@@ -15,6 +15,8 @@ from ...run.checking.advice import AdviceEntry
 from ...run.checking.result import RunResult
 from ...run.stored import store
 from ...run.stored.repro import format_repro_command
+from ..decision import OUTCOMES as OUTCOMES
+from ..decision import Decision, decide_each, is_failure
 from ..expect import Expectation
 from ..limits import Reading
 from ..runs import RunLine, group_anomalies_by_name, list_advice_of_series, list_findings
@@ -22,7 +24,7 @@ from ..runs import RunLine, group_anomalies_by_name, list_advice_of_series, list
 PASSED = "passed"
 FAILED = "failed"
 UNKNOWN = "unknown"
-OUTCOMES = {Verdict.VALID: PASSED, Verdict.INVALID: FAILED, Verdict.UNKNOWN: UNKNOWN}
+MAX_LISTED = 10
 
 
 class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,6 +42,10 @@ class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
     """The path of the run's HTML report."""
     unexpected: tuple[str, ...] = ()
     """The names of the anomalies that fail the test, most severe first."""
+    limits: tuple[Reading, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The limits that the run has exceeded, or may have."""
+    doubt: str | msgspec.UnsetType = msgspec.UNSET
+    """Why a run is inconclusive, if that is all that keeps it from passing."""
 
 
 class TextTable(msgspec.Struct, frozen=True):
@@ -79,6 +85,10 @@ class SuiteTestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The settings that a reviewed change alters, and what it loses and costs."""
     remarks: tuple[tuple[str, str], ...] | msgspec.UnsetType = msgspec.UNSET
     """The labels and the texts of the lines below those tables."""
+    failed_runs: int | msgspec.UnsetType = msgspec.UNSET
+    """The number of runs of a series that have failed. `failures` has at most `MAX_LISTED` of them."""
+    exceeded: dict[str, int] | msgspec.UnsetType = msgspec.UNSET
+    """The number of runs that exceeded the limit of each measure."""
 
     @property
     def verdict(self) -> Verdict:
@@ -89,6 +99,33 @@ def make_untested(name: str, reason: str, asked: int = 0) -> SuiteTestResult:
     return SuiteTestResult(
         name=name, outcome=UNKNOWN, reason=reason, asked=asked, runs=0, found={}, failures=(), seconds=0.0
     )
+
+
+def list_failed_runs(runs: Sequence[RunLine], decision: Decision) -> list[FailedRun]:
+    """Return the first runs that keep a series from passing, without their commands.
+
+    Those with unexpected anomalies come first, then those above a limit, and then the inconclusive ones.
+    """
+    if decision.verdict is Verdict.VALID:
+        return []
+
+    def rank(run: RunLine, own: Decision) -> tuple[bool, ...]:
+        is_unexpected = is_failure(run, decision.expected)
+        is_worst = not is_unexpected and run.seed == decision.limits.seed
+        return is_unexpected, own.verdict is Verdict.INVALID, is_worst
+
+    decided = zip(runs, decide_each(runs, decision), strict=True)
+    unpassed = [(run, own) for run, own in decided if own.verdict is not Verdict.VALID]
+    failures = []
+    for run, own in sorted(unpassed, key=lambda pair: rank(*pair), reverse=True)[:MAX_LISTED]:
+        limits = tuple(each for each in own.limits.readings if each.verdict is own.verdict)
+        has_doubt = own.verdict is Verdict.UNKNOWN and own.objections
+        doubt = has_doubt and f"unknown: {run.incomplete or run.reason or own.objections[0].reason}"
+        failure = FailedRun(
+            run=run, repro="", again="", limits=limits or msgspec.UNSET, doubt=doubt or msgspec.UNSET
+        )
+        failures.append(add_details(failure, decision.expected))
+    return failures
 
 
 def add_details(failure: FailedRun, expected: Expectation) -> FailedRun:

@@ -7,7 +7,7 @@ rerun to report how often it recurs.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -18,8 +18,9 @@ from ...api.results import Verdict
 from ...api.spec import Spec
 from ...api.text.formatting import shorten_path
 from ...run.stored.node_data import remove_node_data
-from ..decision import Decision, FailureWatch, decide, is_failure
+from ..decision import Decision, FailureWatch, count_broken_limits, decide, decide_each, is_failure
 from ..engine import BUDGET_SPENT, Engine
+from ..limits import Reading
 from ..process_pool import After
 from ..runs import RunLine, list_findings, list_unshown_hazards
 from ..shard import Shard
@@ -32,16 +33,16 @@ from .results import (
     UNKNOWN,
     FailedRun,
     SuiteTestResult,
-    add_details,
     format_repro,
+    list_failed_runs,
     select_advice,
 )
 from .suite import Suite, SuiteTest
 
 SEARCH_SHARE = 0.5
 """The fraction of the budget that searches for stale corpus entries may use before the tests have run."""
-_MAX_FAILURES = 3
-"""The number of a test's failing seeds that are rerun and reported."""
+_MAX_RERUNS = 3
+"""The number of a test's failing seeds that are rerun."""
 _NOT_DETERMINISTIC = (
     "two runs with the same seed produced different histories: this is a bug in chaos or a plug-in"
 )
@@ -145,6 +146,11 @@ class SuiteRunner:
                 if run.dir and self._engine.owns(run.dir):
                     remove_node_data(Path(run.dir))
 
+        decisions = decide_each(runs, decision)
+        failed = sum(
+            is_failure(run, decision.expected) or _has_broken(own.limits.readings)
+            for run, own in zip(runs, decisions, strict=True)
+        )
         return SuiteTestResult(
             name=test.name,
             outcome=outcome,
@@ -161,27 +167,32 @@ class SuiteRunner:
             finding=msgspec.UNSET if finding == reason else finding,
             limits=limits.readings if runs and limits.readings else msgspec.UNSET,
             outage_s=_find_longest_outage_s(runs) or msgspec.UNSET,
+            failed_runs=failed or msgspec.UNSET,
+            exceeded=count_broken_limits(decisions) or msgspec.UNSET,
         )
 
     def _examine_failures(
         self, test: SuiteTest, runs: list[RunLine], decision: Decision
     ) -> tuple[FailedRun, ...]:
-        """Return the first runs with unexpected anomalies, after a rerun, and a run that exceeded a limit."""
-        expected, limits = decision.expected, decision.limits
-        failing = [run for run in runs if is_failure(run, expected)][:_MAX_FAILURES]
-        failures = [add_details(self._rerun_failing_seed(test, run), expected) for run in failing]
-
-        worst = next((run for run in runs if run.seed == limits.seed), None)
-        if worst is not None and limits.verdict is Verdict.INVALID and worst not in failing:
-            repro = format_repro(test.to_run_spec(worst.seed), worst, test.schedule_file)
-            failures.append(add_details(FailedRun(run=worst, repro=repro, again=""), expected))
+        """Return the first runs that have failed, and rerun some of those with unexpected anomalies."""
+        failures = []
+        for place, failure in enumerate(list_failed_runs(runs, decision)):
+            run = failure.run
+            spec, is_unexpected = test.to_run_spec(run.seed), is_failure(run, decision.expected)
+            if is_unexpected or _has_broken(failure.limits or ()):
+                again, is_same = (
+                    self._rerun(test, spec, run) if is_unexpected and place < _MAX_RERUNS else ("", True)
+                )
+                repro = format_repro(spec, run, test.schedule_file)
+                failures.append(replace(failure, repro=repro, again=again, deterministic=is_same))
         return tuple(failures)
 
-    def _rerun_failing_seed(self, test: SuiteTest, run: RunLine) -> FailedRun:
+    def _rerun(self, test: SuiteTest, spec: Spec, run: RunLine) -> tuple[str, bool]:
         """Repeat a failing seed: once in simulation, where it must give the same history, or `repeat` times
         on a real backend, to count how often the failure recurs.
+
+        Return the result as a phrase, and False if a simulation gave another history.
         """
-        spec = test.to_run_spec(run.seed)
         is_simulated = registry.is_simulated(test.backend)
         count = 1 if is_simulated else test.repeat
         reruns: list[RunLine] = []
@@ -197,9 +208,11 @@ class SuiteRunner:
             again = "the same history when run again" if is_same else "a DIFFERENT history when run again"
         else:
             again = f"recurred in {sum(bool(r.anomalies) for r in reruns)} of {len(reruns)} more runs"
+        return again, is_same
 
-        repro = format_repro(spec, run, test.schedule_file)
-        return FailedRun(run=run, repro=repro, again=again, deterministic=is_same)
+
+def _has_broken(readings: Iterable[Reading]) -> bool:
+    return any(reading.verdict is Verdict.INVALID for reading in readings)
 
 
 def _describe_checks(test: SuiteTest, runs: list[RunLine], checks: Decision) -> tuple[str, tuple[str, ...]]:

@@ -74,6 +74,10 @@ class SuiteTest(GateTest, frozen=True, kw_only=True):
     explore: str | float | None = None
     """If set, the test is a search of this duration instead of a series of seeds."""
 
+    @property
+    def is_single_run(self) -> bool:
+        return self.seeds == 1 and self.explore is None
+
     def to_requirements(self) -> Requirements:
         return msgspec.structs.replace(super().to_requirements(), allow_unknown=self.allow_unknown)
 
@@ -195,8 +199,10 @@ def _distribute_seed(given: Mapping[str, Any], override: int | None) -> dict[str
             return entry if seed_keys else {**entry, **default}
         return {**{key: entry[key] for key in entry if key not in seed_keys}, "seed": override}
 
+    # Known bugs are notes that nothing runs, so they take no seed.
     return {
-        key: list(map(with_seed, value)) if isinstance(value, list) else value for key, value in given.items()
+        key: list(map(with_seed, value)) if isinstance(value, list) and key != "known-bugs" else value
+        for key, value in given.items()
     }
 
 

@@ -16,7 +16,7 @@ from ...api.front_end import Command, find_front_end
 from ...api.generators import UNTHROTTLED
 from ...api.results import Anomaly, Blame
 from ...api.settings import format_setting_value
-from ...api.spec import Field, Spec, list_user_settable_spec_fields
+from ...api.spec import Field, Spec, drop_requirements, list_user_settable_spec_fields
 from ...api.system import System
 from ...api.text.formatting import shorten_path
 from ...api.wire_protocol import PROTOCOL_SETTING
@@ -76,7 +76,7 @@ def _format_options(spec: Spec, implied: Spec, shown: Container[str], schedule_f
         if field.name == "nemesis" and spec.schedule is not None:
             words += ["--schedule", schedule_file]
         elif field.name == "seed":
-            words += _format_limits(spec)
+            words += _format_requirements(spec)
 
         value = settings if field.name == "settings" else getattr(spec, field.name)
         if field.name not in omitted and (field.name in shown or value != getattr(implied, field.name)):
@@ -85,8 +85,14 @@ def _format_options(spec: Spec, implied: Spec, shown: Container[str], schedule_f
     return words
 
 
-def _format_limits(spec: Spec) -> list[str]:
-    return [word for option, limit in (spec.limits or {}).items() for word in (f"--{option}", limit)]
+def _format_requirements(spec: Spec) -> list[str]:
+    """Return the options that give the command the exit code of the run's test."""
+    options = [
+        *(spec.limits or {}).items(),
+        *(("expect", item) for item in spec.expected or ()),
+        *(("sometimes", situation) for situation in spec.required_situations or ()),
+    ]
+    return [word for option, value in options for word in (f"--{option}", value)]
 
 
 def update_repro_command(command: str, spec: Spec) -> str:
@@ -142,7 +148,7 @@ def format_faultless_command(spec: Spec, anomalies: Iterable[Anomaly]) -> str:
     if not is_open or spec.bugs or find_front_end(spec.workload) is not None:
         return ""
     calm = msgspec.structs.replace(spec, nemesis="none", schedule=None, episodes=Spec().episodes)
-    return format_repro_command(calm)
+    return format_repro_command(drop_requirements(calm))
 
 
 def format_driver_command(spec: Spec, plan: Plan, anomalies: Iterable[Anomaly], schedule_file: str) -> str:
@@ -155,7 +161,7 @@ def format_driver_command(spec: Spec, plan: Plan, anomalies: Iterable[Anomaly], 
         return ""
     settings = {name: value for name, value in spec.settings.items() if name != CLIENT_PROCESSES.name}
     driven = msgspec.structs.replace(spec, driver=driver, settings=settings)
-    return format_repro_command(driven, schedule_file=schedule_file)
+    return format_repro_command(drop_requirements(driven), schedule_file=schedule_file)
 
 
 def _merits_rerun(anomaly: Anomaly) -> bool:

@@ -313,7 +313,7 @@ def test_compare_shows_a_new_run_beside_an_old_one(tmp_path):
         (tmp_path / name / "result.json").write_bytes(msgspec.json.encode(result))
     words = ("compare", tmp_path / "new", tmp_path / "old")
     text = " ".join(invoke(*words).stdout.split())
-    assert "| first | 4 | 3.0 s |" in text and "| second | not measured |" in text
+    assert "writes lost 4 not measured writes stopped 3.0 s not measured" in text
     new, old = json.loads(invoke(*words, "--json").stdout)["impact"]
     assert (new["loss"]["writes"], old) == (4, None)
 

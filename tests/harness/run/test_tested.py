@@ -13,6 +13,7 @@ from chaos_harness.harness.api.history.history import History
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.decision import Requirements, decide
 from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.campaign.tally import summarize_runs
 from chaos_harness.harness.cli.output import format_summary_json
@@ -24,7 +25,7 @@ from chaos_harness.harness.run.checking.tested import (
 )
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.nemesis_selection import list_requested_fault_kinds
-from chaos_harness.reports.campaign_text import format_campaign_summary
+from chaos_harness.reports.account.series import build_series_account
 from chaos_harness.reports.page import build_report_template_data
 from chaos_harness.reports.run_directory import read_run_directory
 from chaos_harness.reports.terminal import format_run_summary
@@ -106,8 +107,12 @@ def test_text_json_and_html_name_the_faults_and_those_that_never_fired(tmp_path:
         "kill": {"scheduled": 2, "fired": 2, "effective": 2, "targets": {"n2": 2}},
         "pause": {"scheduled": 1, "fired": 0, "effective": 0, "targets": {}},
     }
-    twice = format_campaign_summary(summarize_runs([summarize_run(outcome)] * 2)).splitlines()
-    assert twice[1:3] == ["faults: kill ×4 (n2 ×4)", "untested: pause never fired (2 scheduled)"]
+    runs = [summarize_run(outcome)] * 2
+    twice = build_series_account(summarize_runs(runs), decide(runs, Requirements()), verbose=True).notes
+    assert [line[:2] for line in twice[:2]] == [
+        ("faults", "kill ×4 (n2 ×4)"),
+        ("untested", "pause never fired (2 scheduled)"),
+    ]
     notes = build_report_template_data(read_run_directory(outcome.folder)).notes
     assert [(line.label, line.text) for line in notes if line.label in ("faults", "untested")] == [
         ("faults", "kill ×2 (n2 ×2)"),

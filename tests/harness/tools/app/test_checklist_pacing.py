@@ -19,7 +19,7 @@ from chaos_harness.harness.tools.app.checklist.app_monitor import AppMonitor
 from chaos_harness.harness.tools.app.checklist.results import summarize_executions
 from chaos_harness.reports.checklist import (
     describe_omitted_scenarios,
-    format_checklist_totals,
+    list_checklist_totals,
 )
 from chaos_harness.reports.terminal import format_checklist
 
@@ -162,9 +162,7 @@ def test_the_checklist_is_printed_for_one_run_and_for_several() -> None:
         "rolling-restart skipped no time",
         "sink-outage skipped no sink",
     ]
-    totals = [
-        " ".join(line.split()) for line in format_checklist_totals([failed, Tested(checklist=summarize())])
-    ]
+    totals = [" ".join(row) for row in list_checklist_totals([failed, Tested(checklist=summarize())])]
     assert {"leader-loss 1 failed, 1 passed", "sink-outage 2 skipped: no sink"} <= set(totals)
     assert format_checklist({"tested": msgspec.to_builtins(Tested())}) == []
 
