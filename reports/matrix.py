@@ -21,8 +21,10 @@ from ..harness.api.anomalies import severity_sort_key
 from ..harness.api.bugs.hazards import UnshownHazard
 from ..harness.api.text.formatting import format_count
 from ..harness.campaign.sweep.cells import Cell, group_unshown
+from ..harness.campaign.sweep.comparison import Comparison
 from ..harness.campaign.sweep.figures import get_column
 from ..harness.files.atomic_write import write_atomically
+from .comparison import build_full_table, build_table, describe_same, list_lines
 from .defaults import build_defaults_table
 from .html import HERE, compute_csp_hash, get_jinja_environment
 from .impact_strips import draw_strips
@@ -58,13 +60,14 @@ def write_matrix_files(
     models: Sequence[str] = (),
     warning: str | None = None,
     not_shown: Sequence[UnshownHazard] = (),
-    comparison: Sequence[Sequence[str]] = (),
+    comparison: Comparison | None = None,
+    timed: Sequence[Cell] = (),
 ) -> Path:
     """Write `matrix.csv` and `matrix.html` in the sweep directory, and return the path of the HTML file.
 
     `answer` holds one conclusion per configuration, followed by an overall summary. `tested` holds the
     question that it answers, followed by details. `models` says what the bundled systems imitated.
-    `comparison` is the table of a study.
+    A study has a `comparison`, and the cells that gave its times in `timed`.
     Raise `OSError` on I/O errors.
     """
     matrix = json.loads((folder / MATRIX).read_text(encoding="utf-8"))
@@ -74,7 +77,7 @@ def write_matrix_files(
     write_atomically(
         path,
         render_sweep_results_as_html(
-            matrix, cells, folder, answer, tested, models, warning, not_shown, comparison
+            matrix, cells, folder, answer, tested, models, warning, not_shown, comparison, timed
         ).encode(),
     )
     return path
@@ -89,14 +92,18 @@ def render_sweep_results_as_html(
     models: Sequence[str] = (),
     warning: str | None = None,
     not_shown: Sequence[UnshownHazard] = (),
-    comparison: Sequence[Sequence[str]] = (),
+    comparison: Comparison | None = None,
+    timed: Sequence[Cell] = (),
 ) -> str:
     found = {(cell["row"], cell["nemesis"]): _cell_data(cell, folder) for cell in cells}
     summaries = msgspec.convert(cells, list[Cell])
-    entries = list_entries(summaries)
+    timed = timed or summaries
+    entries = list_entries(timed)
     measures = matrix.get("measures") or ()
     # A study of other measures, such as the keys that move, has nothing to show on a time axis.
     has_picture = not measures or any(get_column(name) in IMPACT_FIELDS for name in measures)
+    is_compared = comparison is not None and not matrix.get("answer")
+    leading = _choose_leading(comparison, timed)
     style = "".join(
         (HERE / "templates" / name).read_text(encoding="utf-8") for name in ("style.css", "matrix.css")
     )
@@ -109,9 +116,15 @@ def render_sweep_results_as_html(
             tested=tested,
             models=models,
             not_shown=group_unshown(summaries) or ({(): not_shown} if not_shown else {}),
-            picture=draw_strips(summaries) if has_picture else None,
-            worst_nemesis=max(found, key=lambda place: found[place]["worst"])[1] if found else None,
-            costs=[*filter(None, [comparison]), *build_tables(entries, measures=measures)],
+            picture=draw_strips(timed) if has_picture else None,
+            columns=sorted(dict.fromkeys(cell.nemesis for cell in timed), key=lambda name: name != leading),
+            leading=leading,
+            comparison=comparison,
+            differences=build_table(comparison) if is_compared and comparison else None,
+            same=describe_same(comparison) if is_compared and comparison else "",
+            remarks=list(list_lines(comparison, comparison.answer)) if is_compared and comparison else [],
+            everything=build_full_table(comparison) if is_compared and comparison else None,
+            costs=build_tables(entries, measures=measures),
             notes=list(list_notes(entries, measures)),
             defaults=build_defaults_table(each.impact for each in entries if each.impact),
             headings=_name_columns(matrix["nemeses"]),
@@ -133,6 +146,16 @@ def render_sweep_results_as_html(
             policy=f"script-src {compute_csp_hash(script)}",
         )
     )
+
+
+def _choose_leading(comparison: Comparison | None, cells: Sequence[Cell]) -> str | None:
+    """Return the column whose timelines open the page: that of the first difference, or else the worst."""
+    columns = {cell.nemesis for cell in cells if cell.worst}
+    differing = (
+        [each.column for each in comparison.differences if each.column in columns] if comparison else []
+    )
+    worst = max(cells, key=lambda cell: max(cell.found.values(), default=0) / (cell.runs or 1), default=None)
+    return next(iter(differing), worst.nemesis if worst else None)
 
 
 def render_sweep_results_as_csv(cells: list[Mapping[str, Any]]) -> str:

@@ -7,11 +7,12 @@ passes, and the anomalies that follow are attributed to its setting.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import Any, Final, Literal, get_args
 
 import msgspec
 
-from .settings import Scope, Setting
+from .settings import Scope, Setting, Value
 from .text.quantities import DAY_MS
 
 Party = Literal["replica", "consumer", "producer"]
@@ -57,6 +58,10 @@ class Expiry(msgspec.Struct, frozen=True, kw_only=True):
     """The unit of the setting, such as 60,000 for minutes."""
     unlimited: Any = None
     """The value of the setting that turns the limit off, if there is one."""
+    workload: str = ""
+    """The workload with which a study shows the harm, if its own may not."""
+    study_settings: Mapping[str, Value] = {}
+    """The values with which a study's absence takes seconds, and exceeds no other limit."""
 
     def suggest_value(self, away_ms: float) -> Any:
         """Return a value of the setting that tolerates an absence of this length, with room to spare."""

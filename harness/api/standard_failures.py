@@ -26,6 +26,7 @@ MARGIN_MS = 8_000
 """How long a failure lasts beyond a timeout, so that service is seen to resume before it ends."""
 MAX_DURATION_MS = 400_000
 _STEP_MS = 5_000
+_NUMBERS = ("two", "three", "four", "five", "six", "seven", "eight", "nine")
 
 
 class StandardFailure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -41,9 +42,15 @@ class StandardFailure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     time_limit_ms: int = 0
     """0 keeps that of the test."""
     settings: Mapping[str, Value] = {}
-    """Defaults without which the failure would miss its target."""
+    """Defaults without which the failure would miss its target. Those that end in `.at.ms` move with it."""
     only_for: tuple[str, ...] = ()
     """Parts of the names of settings. If there are any, only a study of such a setting runs the failure."""
+    workload: str = ""
+    """The workload that shows its harm, if the system's usual one does not."""
+    overrides: Mapping[str, Value] = {}
+    """Settings that replace even those of the user."""
+    is_timed: bool = True
+    """False if its outages mean nothing, as when the clocks advance by days."""
 
 
 NO_FAULT = StandardFailure(
@@ -75,6 +82,11 @@ def list_failover_trials(topology: Topology, config: Mapping[str, Any]) -> Itera
         )
 
 
+def name_count(count: int, noun: str) -> str:
+    """Return a phrase such as `three brokers`."""
+    return f"{_NUMBERS[count - 2] if count - 2 < len(_NUMBERS) else count} {noun}s"
+
+
 def outlast(*timeouts_ms: float) -> int:
     """Return the duration of a fault that outlasts these timeouts."""
     needed_ms = 1.1 * max(timeouts_ms, default=0) + MARGIN_MS
@@ -93,6 +105,7 @@ def make_failure(
     aftermath_ms: int = AFTERMATH_MS,
     settings: Mapping[str, Value] | None = None,
     only_for: tuple[str, ...] = (),
+    workload: str = "",
 ) -> StandardFailure:
     """Return the failure that consists of one fault. The run goes on for `aftermath_ms` after its end."""
     fault = Fault(
@@ -105,4 +118,5 @@ def make_failure(
         time_limit_ms=start_ms + duration_ms + aftermath_ms,
         settings=settings or {},
         only_for=only_for,
+        workload=workload,
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -13,11 +14,11 @@ from msgspec.structs import replace
 
 from ..api.errors import UserError
 from ..campaign.engine import Budget
+from ..campaign.executors import LOCAL
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import design
 from ..campaign.sweep import folder as sweeps
-from ..campaign.sweep.cells import Cell
-from ..campaign.sweep.failures import SEEDS
+from ..campaign.sweep.failures import REPEATS, SEEDS
 from ..campaign.sweep.folder import FAILURES
 from ..campaign.sweep.matrix import (
     NO_FAULTS,
@@ -30,11 +31,13 @@ from ..campaign.sweep.matrix import (
 from . import options
 from .help_sections import SectionedCommand
 from .series_options import SeriesOptions, with_series_options
-from .study_output import Results, print_study
+from .study_output import Part, Results, build_results, print_study, write_study_page
 from .sweep import find_sweeps_to_resume, report_early_stop, run_sweep_with_progress
 from .sweep_options import add_sweep_options, build_study, reject_resume_conflicts
 from .sweep_output import check_measures
 from .unused_options import print_warning
+
+SETTING = re.compile(r"[\w.-]+=([^\s?]*)")
 
 
 @click.command("study", cls=SectionedCommand, sections={"Matrix": "--vary --nemesis"})
@@ -51,13 +54,14 @@ def command(
     Example: chaos study --vary acks=1,all
 
     The failures are standard ones, such as a killed leader, at the product's real defaults and under a steady
-    workload. chaos chooses the system and the workload that use the setting, and runs each failure once
-    unless you pass --seeds. --schedule replaces the failures. --nemesis adds a search for anomalies.
+    workload. chaos chooses the system and the workload that use the setting. It runs each failure once, and
+    three times if the values differ under it, unless you pass --seeds. --schedule replaces the failures.
+    --nemesis adds a search for anomalies.
 
     QUESTION is the name of a bundled study or matrix, a study file, the directory of an interrupted study, or
     a question to print with the answer. Without it and without options, the bundled studies are listed.
 
-    The exit code is 3 if a result is inconclusive.
+    The exit code is 3 if a result is inconclusive, or if no run depends on a setting.
     """
     if question is None and not (given or vary):
         if series.resume:
@@ -66,28 +70,36 @@ def command(
         return VALID
 
     folder = _find_or_create_study(question or "", given, vary, series)
-    asked = sweeps.read_stored_sweep_definition(folder)
-    budget = Budget(series.budget_s)
-
-    def run(part: Path) -> list[Cell]:
-        return run_sweep_with_progress(
-            part, where, series.jobs, quiet=series.as_json, budget=budget, keeps_first=True
-        )
-
-    results = Results(folder, asked, run(folder))
-    is_interrupted = report_early_stop(folder, results.cells, budget, command="chaos study")
-    if (folder / FAILURES).is_dir() and not sweeps.describe_unfinished_sweep(folder, results.cells):
-        timed = Results(
-            folder / FAILURES, sweeps.read_stored_sweep_definition(folder / FAILURES), run(folder / FAILURES)
-        )
-        results = results._replace(failures=timed)
-        is_interrupted = report_early_stop(timed.folder, timed.cells, budget, command="chaos study")
-
-    print_study(results, as_json=series.as_json, is_question=bool(question) and question == asked.question)
-    check_measures(asked, results.cells)
-    if is_interrupted:
+    results = _run_study(folder, where, series.jobs, series.as_json, Budget(series.budget_s))
+    is_question = bool(question) and question == results.matrix.question
+    print_study(results, as_json=series.as_json, is_question=is_question)
+    check_measures(results.matrix, results.cells)
+    if results.is_interrupted:
         return INTERRUPTED
-    return VALID if all(cell.is_conclusive for cell in results.cells) else UNKNOWN
+    return VALID if results.is_conclusive else UNKNOWN
+
+
+def run_comparison(
+    matrix: Matrix, *, root: Path, jobs: int | None, quiet: bool = False, budget: Budget | None = None
+) -> Results:
+    """Run a planned study in a new directory under `root`, and write its page."""
+    folder = sweeps.create_sweep_directory(root.resolve(), matrix)
+    results = _run_study(folder, LOCAL, jobs, quiet, budget or Budget())
+    write_study_page(results)
+    return results
+
+
+def _run_study(folder: Path, where: str, jobs: int | None, quiet: bool, budget: Budget) -> Results:
+    """Run what is missing of the study in `folder`, and then of its separate standard failures."""
+    parts: list[Part] = []
+    for part in filter(Path.is_dir, (folder, folder / FAILURES)):
+        matrix = sweeps.read_stored_sweep_definition(part)
+        cells = run_sweep_with_progress(part, where, jobs, quiet=quiet, budget=budget, keeps_first=True)
+        parts.append(Part(part, matrix, cells))
+        is_interrupted = report_early_stop(part, cells, budget, command="chaos study")
+        if not (is_finished := not sweeps.describe_unfinished_sweep(part, cells)):
+            break
+    return build_results(*parts, is_interrupted=is_interrupted, is_finished=is_finished)
 
 
 def _print_studies(as_json: bool) -> None:
@@ -112,6 +124,9 @@ def _find_or_create_study(
         return path.resolve()
 
     is_file = exists or path.suffix.lower() == ".toml"
+    if not is_file and (typed := SETTING.fullmatch(question)):
+        option = "--vary" if "," in typed[1] else "--set"
+        raise UserError(f"'{question}' is a setting, and not the name of a study: pass {option} {question}")
     is_prose = question.strip().endswith("?") or (" " in question.strip() and not is_file)
     if is_prose or not question:
         asked, fields = build_study("", given, vary)
@@ -130,10 +145,11 @@ def _find_or_create_study(
 def _plan(asked: Matrix, fields: Mapping[str, Any]) -> tuple[Matrix, Matrix | None]:
     """Return the matrix to run, and that of its standard failures if those are separate."""
     check_size("--vary", len(asked.rows), asked.seeds)
+    workloads = None if "workload" in fields or asked.nemeses else design.choose_workloads(asked)
     search_seeds = asked.seeds if asked.nemeses else design.count_search_seeds(asked)
     if not search_seeds:
-        asked = replace(asked, seeds=fields.get("seeds", SEEDS))
-        return design.plan_failures(asked, fields.get("time_limit_ms")), None
+        asked = replace(asked, seeds=fields.get("seeds", SEEDS), repeats=fields.get("seeds", REPEATS))
+        return design.plan_failures(asked, fields.get("time_limit_ms"), workloads=workloads), None
 
     if not asked.nemeses:
         asked = replace(asked, nemeses=(NO_FAULTS,), seeds=fields.get("seeds", search_seeds))
@@ -141,7 +157,7 @@ def _plan(asked: Matrix, fields: Mapping[str, Any]) -> tuple[Matrix, Matrix | No
         return asked, None
     validate_matrix(asked)
     try:
-        failures = design.plan_failures(replace(asked, seeds=SEEDS))
+        failures = design.plan_failures(replace(asked, seeds=SEEDS, repeats=REPEATS), workloads=workloads)
         validate_matrix(failures)
     except UserError as error:
         # The search has its own defaults, with which the settings are valid.

@@ -1,96 +1,133 @@
-"""Prints a study: its answer, one table, a few notes, and what to do next."""
+"""Prints a study: its answer, one table, a few remarks, and what to do next."""
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
-from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
 import click
 import msgspec
 
-from ...reports.advice import LABEL_WIDTH, replace_control_characters
-from ...reports.trade_offs import build_tables, format_table, list_entries, list_time_notes
+from ...reports.account.model import Table as TextTable
+from ...reports.advice import Line
+from ...reports.comparison import build_full_table, build_table, list_lines
+from ...reports.matrix import PAGE
+from ...reports.terminal import format_answer, format_table
+from ...reports.trade_offs import build_tables, list_entries, list_time_notes
 from ..api import registry
 from ..api.spec import Spec
 from ..api.standard_failures import NO_FAULT
 from ..api.text.formatting import format_count, shorten_path
 from ..campaign.sweep.answer import list_objections
 from ..campaign.sweep.cells import Cell, list_unshown_by_rows
-from ..campaign.sweep.comparison import SEPARATOR, Comparison
+from ..campaign.sweep.comparison import Comparison, compare_rows
 from ..campaign.sweep.experiment import describe_experiment, list_ignored_settings
+from ..campaign.sweep.failures import selects_failures
+from ..campaign.sweep.folder import read_untested
 from ..campaign.sweep.matrix import NO_FAULTS, Matrix, cell_spec
 from ..campaign.sweep.phrases import join_words
-from ..campaign.sweep.study import answer_matrix, compare_rows, write_answer
+from ..campaign.sweep.study import answer_matrix, write_answer
 from ..campaign.sweep.table import Table
 from .options import is_verbose
 from .output import describe_models
 from .sweep_output import print_tables, print_unshown_hazards, write_sweep_report
 
-MAX_NOTES = 3
 
-
-class Results(NamedTuple):
-    """The runs of a study."""
+class Part(NamedTuple):
+    """The runs of one matrix."""
 
     folder: Path
     matrix: Matrix
     cells: list[Cell]
-    failures: Results | None = None
-    """Those of its standard failures, if `matrix` is a search with nemeses."""
+
+
+class Results(NamedTuple):
+    """The runs of a study, and their comparison."""
+
+    folder: Path
+    matrix: Matrix
+    cells: list[Cell]
+    comparison: Comparison
+    failures: Part | None = None
+    """The runs of its standard failures, if `matrix` is a search with nemeses."""
+    is_interrupted: bool = False
+    is_conclusive: bool = True
 
     @property
-    def timed(self) -> Results:
-        return self.failures or self
+    def timed(self) -> Part:
+        return self.failures or Part(self.folder, self.matrix, self.cells)
+
+    @property
+    def runs(self) -> int:
+        return sum(cell.runs for cell in (*self.cells, *(self.failures.cells if self.failures else ())))
+
+    @property
+    def page(self) -> Path:
+        return self.folder / PAGE
+
+
+def build_results(
+    asked: Part, failures: Part | None = None, *, is_interrupted: bool, is_finished: bool
+) -> Results:
+    timed = failures or asked
+    untested = read_untested(timed.folder, timed.matrix)
+    if failures:
+        # The search may have reached what the standard failures did not.
+        searched = read_untested(asked.folder, msgspec.structs.replace(asked.matrix, repeats=1))
+        untested = {name: reason for name, reason in untested.items() if name in searched}
+    comparison = compare_rows(asked.matrix, asked.cells, failures[1:] if failures else None, untested)
+
+    # A plugin that uses `only_for` has itself decided which failures test a setting.
+    is_tested = not untested or selects_failures(cell_spec(timed.matrix, timed.matrix.rows[0], NO_FAULTS, 0))
+    is_decided = all(cell.is_conclusive for cell in asked.cells) and (is_finished or not asked.matrix.repeats)
+    return Results(*asked, comparison, failures, is_interrupted, is_tested and is_decided)
 
 
 def print_study(results: Results, *, as_json: bool, is_question: bool = False) -> None:
     """Print a study. It `is_question` if the command line had its question in place of a file."""
-    folder, asked, cells, failures = results
-    comparison = compare_rows(asked, cells, (failures.matrix, failures.cells) if failures else None)
     if as_json:
-        click.echo(msgspec.json.encode(_build_json(results, comparison, is_question)).decode())
+        click.echo(msgspec.json.encode(_build_json(results, is_question)).decode())
         return
 
-    for line in write_answer(asked, cells, comparison):
-        click.secho(replace_control_characters(line), bold=True)
-    chosen = build_tables(list_entries(cells), measures=asked.measures) if asked.measures else []
-    is_enough = chosen and (asked.answer or not results.timed.matrix.failures)
-    for table in chosen if is_enough else [list(_split_cells(comparison.build_table())), *chosen]:
-        click.echo(f"\n{format_table(table)}")
-    click.echo()
-    for note in _list_notes(results, comparison)[:MAX_NOTES]:
-        click.echo(replace_control_characters(note))
-
+    asked, comparison = results.matrix, results.comparison
+    lines = [*_list_footer(results), Line("report", shorten_path(write_study_page(results)), is_command=True)]
+    measured = build_tables(list_entries(results.cells), measures=asked.measures) if asked.measures else []
+    tables = [TextTable(headings, rows) for headings, *rows in measured]
+    if asked.answer:
+        answer = write_answer(asked, results.cells, comparison)
+        click.echo(format_answer(answer, *(tables or [build_full_table(comparison)]), lines))
+    else:
+        # If nothing differs, the remarks keep the answer from reading as "safe".
+        remarks = list(list_lines(comparison, comparison.answer))
+        reasons, lines = ([], [*remarks, *lines]) if comparison.differences else (remarks, lines)
+        click.echo(format_answer(comparison.answer, build_table(comparison), *tables, lines, reasons=reasons))
     if is_verbose():
-        _print_details(results, comparison)
-    if failures:
-        write_sweep_report(failures.folder, failures.cells)
-    lines = [
-        *_list_footer(results, comparison),
-        ("report", shorten_path(write_sweep_report(folder, cells, comparison))),
-    ]
-    for label, text in lines:
-        click.echo(f"  {label:<{LABEL_WIDTH}} {replace_control_characters(text)}")
+        _print_details(results)
 
 
-def _split_cells(table: list[list[str]]) -> Iterator[list[str]]:
-    """Give each effect a line of its own, if several cells stand side by side."""
-    for label, *cells in table:
-        parts = [cell.split(SEPARATOR) if len(cells) > 1 else [cell] for cell in cells]
-        yield from map(list, zip_longest([label], *parts, fillvalue=""))
+def write_study_page(results: Results, headline: str = "") -> Path:
+    """Write the page of a study, and return its path. `headline` replaces its answer."""
+    comparison = results.comparison
+    if results.failures:
+        write_sweep_report(results.failures.folder, results.failures.cells)
+    answer = headline or write_answer(results.matrix, results.cells, comparison)
+    comparison = msgspec.structs.replace(comparison, answer=answer)
+    return write_sweep_report(results.folder, results.cells, comparison, results.timed[1:])
 
 
-def _build_json(results: Results, comparison: Comparison, is_question: bool) -> dict[str, object]:
-    folder, asked, cells, failures = results
+def _build_json(results: Results, is_question: bool) -> dict[str, object]:
+    folder, asked, cells, comparison, failures, *_ = results
+    table = [("", *comparison.labels), *comparison.table]
     result: dict[str, object] = {
         "question": asked.question,
         "tested": describe_experiment(asked),
         "answer": answer_matrix(asked, cells, comparison),
-        "table": comparison.build_table(),
-        "notes": _list_notes(results, comparison),
+        "comparison": comparison,
+        # The longer of the two dimensions runs downwards.
+        "table": table if len(comparison.table) >= len(comparison.labels) else [*zip(*table, strict=True)],
+        "notes": [*(() if asked.answer else comparison.notes), *_list_notes(results)],
         "cells": cells,
     }
     if failures:
@@ -106,63 +143,67 @@ def _build_json(results: Results, comparison: Comparison, is_question: bool) -> 
     return result | {"dir": str(folder)}
 
 
-def _list_notes(results: Results, comparison: Comparison) -> list[str]:
-    """Return the notes, the most important first."""
-    notes = [*list_ignored_settings(results.timed.matrix), *comparison.list_notes()]
-    if results.matrix.answer:
+def _list_notes(results: Results) -> list[str]:
+    """Return the notes that the comparison does not have."""
+    asked, timed = results.matrix, results.timed
+    notes = list_ignored_settings(timed.matrix, results.comparison.untested)
+    if asked.answer:
         notes = [f"With '{cell.row}', {cell.untested}." for cell in results.cells if cell.untested]
-    if any(trial.is_timed for trial in comparison.trials) or results.matrix.measures:
-        impacts = [cell.worst.impact for cell in results.timed.cells if cell.worst]
-        if results.timed.matrix.failures:
+    if timed.matrix.failures or asked.schedule or asked.measures or asked.nemeses == (NO_FAULTS,):
+        impacts = [cell.worst.impact for cell in timed.cells if cell.worst]
+        if timed.matrix.failures or asked.named_failure:
             # At real defaults, any shorter timeout is one that the user chose.
             impacts = [msgspec.structs.replace(impact, timeouts={}) for impact in impacts]
         notes += list_time_notes(impacts)
-    if not results.matrix.measures and any(trial.is_timed for trial in comparison.trials):
-        notes.append("A stop is the total for the worst partition. '-' means no loss, anomaly or stop.")
     return notes
 
 
-def _print_details(results: Results, comparison: Comparison) -> None:
-    click.echo()
-    for part in filter(None, (results.failures, results)):
+def _print_details(results: Results) -> None:
+    click.echo("\n" + "\n".join(format_table(build_full_table(results.comparison))) + "\n")
+    for part in filter(None, (results.failures, Part(results.folder, results.matrix, results.cells))):
         print_tables(part.matrix, part.cells)
     print_unshown_hazards(results.cells)
     tested, *details = describe_experiment(results.matrix)
     click.secho(f"Tested: {tested}", bold=True)
-    for line in [*details, *answer_matrix(results.matrix, results.cells, comparison)[:-1]]:
+    for line in [*details, *answer_matrix(results.matrix, results.cells, results.comparison)[:-1]]:
         click.echo(f"  {line}")
 
 
-def _list_footer(results: Results, comparison: Comparison) -> Iterator[tuple[str, str]]:
+def _list_footer(results: Results) -> Iterator[Line]:
     asked, timed = results.matrix, results.timed.matrix
-    specs = [cell_spec(timed, row, NO_FAULTS, timed.seed) for row in timed.rows]
+    specs = [cell_spec(timed, row, column, timed.seed) for row in timed.rows for column in timed.nemeses]
+    yield from (Line("note", note) for note in _list_notes(results))
+    if asked.unmodelled:
+        yield Line("ignored", f"chaos does not model {join_words(asked.unmodelled)}")
     if asked.question:
-        yield "asked", asked.question
+        yield Line("asked", asked.question)
     if asked.about:
-        yield "setup", asked.about
-    yield "tested", _describe_runs(timed, specs)
-    for model in describe_models(specs):
-        yield "model", model
-    for hazard in () if asked.answer else comparison.list_hazards():
-        if hazard.command:
-            yield "to see it", hazard.command
-    if command := _format_confirmation(results.timed, comparison):
-        yield "confirm", command
+        yield Line("setup", asked.about)
+    yield Line("tested", _describe_runs(results.timed, specs))
+    yield from (Line("model", model) for model in describe_models(specs))
+    if command := _format_confirmation(results.timed, results.comparison):
+        yield Line("confirm", command, is_command=True)
 
 
-def _describe_runs(matrix: Matrix, specs: list[Spec]) -> str:
+def _describe_runs(part: Part, specs: list[Spec]) -> str:
+    matrix = part.matrix
     workloads = join_words(list(dict.fromkeys(spec.workload for spec in specs)))
     nodes = join_words(list(dict.fromkeys(str(spec.nodes) for spec in specs)))
-    cell = "each standard failure" if matrix.failures else "each cell"
-    runs = f"{format_count(matrix.seeds, 'run')} of {cell}"
+    runs = f"{format_count(matrix.seeds, 'run')} of each {'failure' if matrix.repeats else 'cell'}"
+    if (most := max(cell.runs for cell in part.cells)) > matrix.seeds:
+        runs += f", {most} if it differs"
+    elif matrix.repeats and matrix.seeds == 1 and (len(matrix.rows) == 1 or matrix.repeats == 1):
+        runs += "; --seeds 3 gives ranges"
     return f"--system {matrix.system} --workload {workloads} --nodes {nodes}: {runs}"
 
 
-def _format_confirmation(results: Results, comparison: Comparison) -> str:
+def _format_confirmation(results: Part, comparison: Comparison) -> str:
     """Return the command that repeats the run behind the answer on the product that the system models."""
     releases = registry.load("systems", results.matrix.system).releases
-    cell = comparison.find_leading_cell()
-    if releases is None or cell is None or not registry.is_simulated(results.matrix.backend):
+    timed = [each for each in comparison.differences if each.column in results.matrix.nemeses]
+    first = next((each for each in timed if each.column not in (NO_FAULTS, NO_FAULT.name)), None)
+    is_search = not (results.matrix.failures or results.matrix.schedule)
+    if releases is None or first is None or is_search or not registry.is_simulated(results.matrix.backend):
         return ""
     products = [
         name
@@ -172,7 +213,7 @@ def _format_confirmation(results: Results, comparison: Comparison) -> str:
     runs = [
         run["dir"]
         for run in Table(results.folder).read_rows()
-        if (run["row"], run["nemesis"]) == (cell.row, cell.nemesis) and run["dir"]
+        if (run["row"], run["nemesis"]) == (first.worst, first.column) and run["dir"]
     ]
     return (
         shlex.join(["chaos", "replay", shorten_path(runs[0]), "--system", products[0]])

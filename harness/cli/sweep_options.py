@@ -15,7 +15,7 @@ from ..campaign.definition import parse_test_options
 from ..campaign.executors import LOCAL
 from ..campaign.resolution import build_test_from_user_options
 from ..campaign.sweep import matrix
-from ..campaign.sweep.design import choose_options
+from ..campaign.sweep.choice import choose_options
 from ..files.text import read_toml
 from . import options
 from .unused_options import warn_about_ineffective_flags
@@ -105,22 +105,26 @@ def build_study(
     """
     fields = parse_test_options(matrix.normalize_nemesis_options(given), matrix.Matrix)
     if not name:
-        if "nemeses" in fields:
-            return build_matrix_from_options(given, vary), fields
         rows = matrix.combination_rows(matrix.parse_varied(vary, ()))
+        if matrix.NODES in fields and any(matrix.NODES in row.changes for row in rows):
+            raise UserError("--nodes cannot be combined with --vary nodes: remove one of them")
+        if "nemeses" in fields:
+            return matrix.drop_unmodelled(build_matrix_from_options(given, vary)), fields
         chosen = {f"--{field}": value for field, value in choose_options(fields, rows).items()}
         asked = build_matrix_from_options({**given, **chosen}, vary, err=True)
-        return msgspec.structs.replace(asked, nemeses=()), fields
+        return matrix.drop_unmodelled(msgspec.structs.replace(asked, nemeses=())), fields
 
     asked = load_matrix_with_options(name, given)
     asked = msgspec.structs.replace(asked, name=asked.name or Path(name).stem)
     if asked.nemeses:
-        return asked, fields
+        return matrix.drop_unmodelled(asked), fields
     written = matrix.list_test_options(read_toml(Path(name)))
     fields = parse_test_options(written, matrix.Matrix, folder=Path(name).parent) | fields
     fields |= {"settings": asked.settings}
     rows = asked.rows or (matrix.Row(name=matrix.name_configuration(asked)),)
-    return msgspec.structs.replace(asked, rows=rows, **choose_options(fields, rows)), fields
+    return matrix.drop_unmodelled(
+        msgspec.structs.replace(asked, rows=rows, **choose_options(fields, rows))
+    ), fields
 
 
 def reject_resume_conflicts(option: str, *but: str) -> None:

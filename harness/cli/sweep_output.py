@@ -13,11 +13,11 @@ from ..campaign.sweep import folder as sweeps
 from ..campaign.sweep import matrix
 from ..campaign.sweep.answer import COMMON_MEASURES, reject_misspelled
 from ..campaign.sweep.cells import Cell, group_unshown
-from ..campaign.sweep.comparison import Comparison
+from ..campaign.sweep.comparison import Comparison, compare_rows
 from ..campaign.sweep.experiment import describe_experiment, list_ignored_settings
 from ..campaign.sweep.figures import LOST, get_column
 from ..campaign.sweep.phrases import quote_rows
-from ..campaign.sweep.study import answer_matrix, compare_rows, write_answer
+from ..campaign.sweep.study import answer_matrix, list_conclusions
 from ..campaign.sweep.table import Table
 from .output import describe_models, print_models
 from .unused_options import print_warning
@@ -41,14 +41,9 @@ def print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None:
             click.echo(f"{cell.row} under {cell.nemesis} is inconclusive: {cell.missed}")
     print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
-    comparison = compare_rows(asked, cells)
-    # The hazards follow in full.
-    for line in (
-        write_answer(asked, cells, comparison)
-        if asked.answer
-        else [*comparison.summarize(), *comparison.list_notes()]
-    ):
-        click.echo(line)
+    comparison = compare_rows(asked, cells, untested=sweeps.read_untested(folder, asked))
+    for sentence in list_conclusions(asked, cells, comparison):
+        click.echo(sentence)
     for sentence in list_ignored_settings(asked):
         print_warning(sentence)
     print_unshown_hazards(cells)
@@ -92,9 +87,14 @@ def print_sweep_models(asked: matrix.Matrix) -> None:
     print_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
 
 
-def write_sweep_report(folder: Path, cells: list[Cell], comparison: Comparison | None = None) -> Path:
+def write_sweep_report(
+    folder: Path,
+    cells: list[Cell],
+    comparison: Comparison | None = None,
+    timed: tuple[matrix.Matrix, list[Cell]] | None = None,
+) -> Path:
     """Write the sweep's table as an HTML page and return its path. Raises `UserError` if it cannot be
-    written.
+    written. A study has a `comparison`, and the runs that gave its times.
     """
     from ...reports.html import write_report
     from ...reports.matrix import write_matrix_files
@@ -109,14 +109,16 @@ def write_sweep_report(folder: Path, cells: list[Cell], comparison: Comparison |
             )
     try:
         asked = sweeps.read_stored_sweep_definition(folder)
-        models = describe_models(matrix.cell_spec(asked, row, "none", asked.seed) for row in asked.rows)
+        planned, measured = timed or (asked, cells)
+        models = describe_models(matrix.cell_spec(planned, row, "none", asked.seed) for row in planned.rows)
         path: Path = write_matrix_files(
             folder,
             answer_matrix(asked, cells, comparison),
             describe_experiment(asked),
             models,
             Table(folder).describe_releases(),
-            comparison=comparison.build_table() if comparison and not asked.answer else (),
+            comparison=comparison,
+            timed=measured,
         )
         return path
     except OSError as error:

@@ -21,6 +21,13 @@ REPROCESSED = ("consume-duplicate", "eos-duplicate", "duplicate")
 
 FREQUENT_CHECKS: Mapping[str, Value] = {"offsets.retention.check.interval.ms": 1_000}
 """The periodic checks whose default interval is longer than a run."""
+_QUICK_CHECKS = {**FREQUENT_CHECKS, "log.retention.check.interval.ms": 1_000, "log.cleaner.backoff.ms": 1_000}
+_SHORT_SESSIONS = {
+    "session.timeout.ms": 6_000,
+    "heartbeat.interval.ms": 1_000,
+    "group.consumer.session.timeout.ms": 6_000,
+    "group.consumer.heartbeat.interval.ms": 1_000,
+}
 
 
 def list_expiries(config: Mapping[str, Any]) -> Iterator[Expiry]:
@@ -43,6 +50,8 @@ def _list_retention_limits(config: Mapping[str, Any]) -> Iterator[Expiry]:
             permits=(Cause.RETENTION,),
             check_ms=config["log.retention.check.interval.ms"],
             unlimited=-1,
+            workload="group",
+            study_settings={**_QUICK_CHECKS, "offsets.retention.minutes": 2**31 - 1},
             **limit,
         )
 
@@ -74,6 +83,8 @@ def _list_tombstone_limits(config: Mapping[str, Any]) -> Iterator[Expiry]:
         delay_ms=lag_ms,
         notice_ms=CLEANINGS * backoff_ms,
         check_ms=backoff_ms,
+        workload="compacted-kv",
+        study_settings=_QUICK_CHECKS,
     )
     yield msgspec.structs.replace(
         consumer,
@@ -109,6 +120,8 @@ def _describe_offset_limit(config: Mapping[str, Any]) -> Expiry:
         notice_ms=2 * session_ms + 1_000,
         check_ms=config["offsets.retention.check.interval.ms"],
         unit_ms=MINUTE_MS,
+        workload="group",
+        study_settings={**_QUICK_CHECKS, **_SHORT_SESSIONS, "log.retention.ms": -1},
     )
 
 
@@ -125,4 +138,6 @@ def _describe_producer_limit(config: Mapping[str, Any]) -> Expiry:
         notice_ms=1_000,
         check_ms=config["log.retention.check.interval.ms"],
         awaits_response=retries_longer,
+        workload="produce",
+        study_settings=_QUICK_CHECKS,
     )

@@ -6,9 +6,17 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from ...harness.api.schedule import Fault, Schedule
-from ...harness.api.standard_failures import AFTERMATH_MS, START_MS, StandardFailure, make_failure, outlast
+from ...harness.api.standard_failures import (
+    AFTERMATH_MS,
+    START_MS,
+    StandardFailure,
+    make_failure,
+    name_count,
+    outlast,
+)
 from ...harness.api.topology import Topology
 from .observation.view import list_voters
+from .timeouts import get_flush_period_ms
 
 RESTART_MS = 500
 BLACKOUT_MS = 5_000
@@ -26,6 +34,7 @@ _WORKLOADS = {
         "partition.assignment.",
         "auto.offset.",
     ),
+    "compacted-kv": ("log.cleaner.",),
 }
 """The beginnings of the names of the settings that only this workload uses."""
 
@@ -55,12 +64,11 @@ def _list_broker_failures(
     session_ms = config["broker.session.timeout.ms"]
     down_ms = outlast(session_ms)
     cut_ms = outlast(session_ms, config["request.timeout.ms"])
+    lag_ms = outlast(LAG_CHECK_FACTOR * config["replica.lag.time.max.ms"])
 
     yield make_failure("leader stopped", "when a broker is stopped cleanly", "stop", leader, down_ms)
     yield make_failure("leader killed", "when a broker is killed", "kill", leader, down_ms)
-    yield make_failure(
-        "leader cut off", "when the leader is cut off from the other nodes", "partition", leader, cut_ms
-    )
+    yield make_failure("leader cut off", "when the leader is cut off", "partition", leader, cut_ms)
     if config["replication.factor"] > 1:
         # A follower that is cut off from all nodes would also be the isolated leader of other partitions.
         yield make_failure(
@@ -68,18 +76,12 @@ def _list_broker_failures(
             "when a follower is cut off from its leader",
             "partition",
             follower,
-            outlast(LAG_CHECK_FACTOR * config["replica.lag.time.max.ms"]),
+            lag_ms,
             params={"to": leader},
         )
-        if len(topology.data_nodes) > 2:
-            yield make_failure(
-                "two brokers killed",
-                "when two brokers are killed",
-                "kill",
-                f"{leader}+{follower}",
-                down_ms,
-                only_for=("min.insync.replicas", "min.isr", "replication.factor"),
-            )
+    yield from _kill_several(partition, topology, config["replication.factor"], down_ms)
+    yield _lose_lagging_leader(leader, lag_ms, down_ms)
+    if config["replication.factor"] > 1:
         yield _lose_in_sync_replicas(partition, down_ms)
     yield make_failure(
         "power lost",
@@ -87,7 +89,39 @@ def _list_broker_failures(
         "power",
         "all",
         BLACKOUT_MS,
+        # Before the first flush, a loss would show only the age of the cluster.
+        start_ms=START_MS + get_flush_period_ms(config),
         aftermath_ms=outlast(session_ms, config["request.timeout.ms"]),
+    )
+
+
+def _kill_several(partition: str, topology: Topology, factor: int, down_ms: int) -> Iterator[StandardFailure]:
+    """Yield the kills of two brokers and more, up to one less than the replicas of a partition."""
+    brokers = [node.name for node in topology.data_nodes]
+    for count in range(2, min(max(3, factor), len(brokers))):
+        selector, settings = "+".join(brokers[:count]), {}
+        if count == 2 and 1 < factor < len(brokers):
+            selector = f"leader({partition})+successor({partition})"
+        elif factor < len(brokers):
+            # Replicas are placed on neighbours, so some partition then has all of these brokers.
+            settings = {f"{workload}.partitions": len(brokers) for workload in ("produce", "group", "eos")}
+        victims = name_count(count, "broker")
+        yield make_failure(
+            f"{victims} killed", f"when {victims} are killed", "kill", selector, down_ms, settings=settings
+        )
+
+
+def _lose_lagging_leader(leader: str, lag_ms: int, down_ms: int) -> StandardFailure:
+    """Return the failure in which the leader stays in office alone, and then loses what only it has."""
+    cut = Fault(
+        at_ms=START_MS, kind="partition", selector=leader, duration_ms=lag_ms, params={"shape": "peers"}
+    )
+    wipe = Fault(at_ms=START_MS + lag_ms, kind="wipe", selector=leader, duration_ms=BLACKOUT_MS)
+    return StandardFailure(
+        name="followers lag, then a disk is lost",
+        when="when the followers lag and the leader then loses its disk",
+        schedule=Schedule((cut, wipe)),
+        time_limit_ms=wipe.at_ms + BLACKOUT_MS + down_ms,
     )
 
 
@@ -98,12 +132,9 @@ def _lose_in_sync_replicas(partition: str, down_ms: int) -> StandardFailure:
     kill = Fault(at_ms=START_MS + away_ms, kind="kill", selector=f"isr({partition})", duration_ms=2 * down_ms)
     return StandardFailure(
         name="in-sync replicas killed",
-        when="when all in-sync replicas are killed and a stale one is left",
+        when="when a follower is away and the others are then killed",
         schedule=Schedule((stop, kill)),
         time_limit_ms=kill.at_ms + 2 * down_ms + AFTERMATH_MS,
-        # Otherwise the stale replica could lead, but accept no write.
-        settings={"min.insync.replicas": 1},
-        only_for=("unclean.", "eligible.leader."),
     )
 
 
@@ -125,7 +156,6 @@ def _list_coordinator_failures(topology: Topology, config: Mapping[str, Any]) ->
             "kill",
             "controller",
             outlast(session_ms, config.get("controller.quorum.fetch.timeout.ms", 0)),
-            only_for=("controller",),
         )
 
 
@@ -143,10 +173,11 @@ def _list_consumer_failures(topology: Topology, config: Mapping[str, Any]) -> It
         consumer,
         RESTART_MS,
         aftermath_ms=gone_ms,
-        only_for=("static", "group.instance.id"),
     )
 
     # No fault stops a consumer's processing without its heartbeats, so the workload does that itself.
+    if "group.hang.ms" not in config:
+        return
     hang_ms = outlast(config["max.poll.interval.ms"])
     yield StandardFailure(
         name="consumer hung",
@@ -154,7 +185,6 @@ def _list_consumer_failures(topology: Topology, config: Mapping[str, Any]) -> It
         schedule=Schedule(),
         time_limit_ms=START_MS + hang_ms + AFTERMATH_MS,
         settings={"group.hang.at.ms": START_MS, "group.hang.ms": hang_ms},
-        only_for=("max.poll.interval.ms",),
     )
 
 

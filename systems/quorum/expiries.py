@@ -25,6 +25,7 @@ def list_expiries(config: Mapping[str, Any]) -> Iterator[Expiry]:
         else "the replica needs a repair",
         after_ms=config["gc.grace.ms"],
         permits=("resurrected-delete", *DIVERGED) if revives else missed,
+        workload="kv-delete-once",
     )
     # Otherwise the window is measured only by a monotonic clock, which does not advance.
     if config["hinted.handoff.enabled"] and config["hint.window.persistent"]:
@@ -35,4 +36,5 @@ def list_expiries(config: Mapping[str, Any]) -> Iterator[Expiry]:
             consequence="" if is_repaired else "the replica needs a repair",
             after_ms=config["max.hint.window.ms"],
             permits=missed,
+            workload="convergence",
         )

@@ -2,26 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from ...harness.api.standard_failures import StandardFailure, make_failure, outlast
+from ...harness.api.schedule import Fault, Schedule
+from ...harness.api.standard_failures import START_MS, StandardFailure, make_failure, name_count, outlast
 from ...harness.api.topology import Topology
 from .replication import Replication
+from .settings import get_flush_period_ms
 
 BLACKOUT_MS = 5_000
-BLACKOUT_START_MS = 13_000
-"""Halfway between two of Cassandra's periodic syncs. Just after one, nothing would be lost."""
 SKEW_MS = 5_000
 _REPAIR_SETTINGS = ("hint", "max.hint.", "anti.entropy.", "gc.grace.", "tombstone.")
-_make_restart = partial(make_failure, aftermath_ms=22_000)
-"""For a failure after which nodes start, which takes Cassandra 12 s."""
+COUNTING_WORKLOAD = "write-once"
+"""A register overwrites its values, so its lost writes cannot be counted."""
+AWAY_MS = 10_000
+RESTART_MS = 22_000
+"""The time after a failure in which nodes start, which takes Cassandra 12 s."""
+_make_restart = partial(make_failure, aftermath_ms=RESTART_MS)
 
 
 def choose_workload(settings: Collection[str]) -> str:
     if any(name.startswith("commitlog.") for name in settings):
-        return "write-once"  # A register overwrites its values, so its lost writes cannot be counted.
+        return COUNTING_WORKLOAD
     return "convergence" if any(name.startswith(_REPAIR_SETTINGS) for name in settings) else "register"
 
 
@@ -55,17 +59,20 @@ def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[Sta
             down_ms,
         )
     yield from _list_site_failures(topology, config, down_ms)
-    if len(nodes) > 2:
-        yield _make_restart(
-            "two nodes killed",
-            "when two nodes are killed",
-            "kill",
-            "+".join(nodes[:2]),
-            down_ms,
-            only_for=("quorum", "replication."),
-        )
+    for count in range(2, min(max(3, Replication.from_config(config).factor), len(nodes))):
+        victims, selector = name_count(count, "node"), "+".join(nodes[:count])
+        yield _make_restart(f"{victims} killed", f"when {victims} are killed", "kill", selector, down_ms)
+    if len(nodes) > 1:
+        yield from _list_sequences(nodes, down_ms)
     yield _make_restart(
-        "power lost", "when all nodes lose power", "power", "all", BLACKOUT_MS, start_ms=BLACKOUT_START_MS
+        "power lost",
+        "when all nodes lose power",
+        "power",
+        "all",
+        BLACKOUT_MS,
+        # Before the first sync, a loss would show only the age of the cluster.
+        start_ms=START_MS + get_flush_period_ms(config),
+        workload=COUNTING_WORKLOAD,
     )
     yield make_failure(
         "clock skewed",
@@ -74,6 +81,27 @@ def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[Sta
         nodes[0],
         outlast(),
         params={"mode": "jump", "offset_ms": -SKEW_MS},
+    )
+
+
+def _list_sequences(nodes: Sequence[str], down_ms: int) -> Iterator[StandardFailure]:
+    """Yield the two orders in which the nodes that are left lack writes that were acknowledged."""
+    first, others, then_ms = nodes[0], "+".join(nodes[1:]), START_MS + AWAY_MS
+    cut = Fault(at_ms=START_MS, kind="partition", selector=first, duration_ms=AWAY_MS + 300)
+    wipe = Fault(at_ms=then_ms, kind="wipe", selector=first, duration_ms=BLACKOUT_MS)
+    yield StandardFailure(
+        name="node cut off, then its disk is lost",
+        when="when a node is cut off and then loses its disk",
+        schedule=Schedule((cut, wipe)),
+        time_limit_ms=then_ms + BLACKOUT_MS + RESTART_MS,
+        workload=COUNTING_WORKLOAD,
+    )
+    kill = Fault(at_ms=then_ms, kind="kill", selector=others, duration_ms=down_ms)
+    yield StandardFailure(
+        name="node cut off, then the others killed",
+        when="when a node is cut off and the others are then killed",
+        schedule=Schedule((cut, kill)),
+        time_limit_ms=then_ms + down_ms + RESTART_MS,
     )
 
 

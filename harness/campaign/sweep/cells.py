@@ -87,6 +87,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     """For a cell without anomalies, the remark of a run if none of them tested a failover."""
     digest: str | None = None
     """A hash of the histories of all runs, if each has one."""
+    affected: dict[str, tuple[int, int]] = {}
+    """For each anomaly, the fewest and the most items, such as records, that it affected in a run."""
 
     @property
     def is_conclusive(self) -> bool:
@@ -137,7 +139,8 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
     sketches = [_sketch_run(run) for run in runs]
     tally = Tally.from_runs(sketches)
     found = tally.found
-    decision = decide(sketches, list_requirements(matrix, row, nemesis))
+    repeated = msgspec.structs.replace(matrix, seeds=max(matrix.seeds, len(runs)))
+    decision = decide(sketches, list_requirements(repeated, row, nemesis))
 
     # Without a prediction, the counts of the verdicts already show that a cell is inconclusive.
     doubts = ("unproven", "unreached", *(("inconclusive", "missing") if prediction else ()))
@@ -165,6 +168,7 @@ def _summarize_cell(matrix: Matrix, row: Row, nemesis: str, runs: list[Mapping[s
         figures=_summarize_figures(samples, runs),
         worst=max(samples, key=_measure_damage, default=None),
         digest=_combine_digests(runs),
+        affected={name: _count_affected(name, runs) for name in found},
         untested=None if found else _describe_untested(matrix, runs),
         unrecovered=_describe_unrecovered(runs) if decision.get_reason("unrecovered") else None,
     )
@@ -175,6 +179,13 @@ def _describe_unrecovered(runs: Sequence[Mapping[str, Any]]) -> str | None:
         if run.get("unrecovered"):
             return describe_unrecovered_run(run["dir"] or f"with seed {run['seed']}", run["reason"])
     return None
+
+
+def _count_affected(anomaly: str, runs: Sequence[Mapping[str, Any]]) -> tuple[int, int]:
+    counts = [
+        max(1, dict(run["affected"]).get(anomaly, 1)) if anomaly in run["anomalies"] else 0 for run in runs
+    ]
+    return min(counts), max(counts)
 
 
 def _combine_digests(runs: Sequence[Mapping[str, Any]]) -> str | None:

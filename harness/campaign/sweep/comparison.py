@@ -1,342 +1,225 @@
-"""Compares the configurations of a study: its answer, its table and its notes."""
+"""The comparison of configurations: its answer, what differs, and what is the same.
+
+Studies and reviews of a change both build this record, which `reports/comparison.py` only lays out.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cached_property
-from typing import NamedTuple
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Literal
+
+import msgspec
 
 from ...api.bugs.hazards import UnshownHazard
-from ...api.impact import END_TO_END
-from ...api.standard_failures import NO_FAULT, StandardFailure
 from ...api.text.formatting import format_count
 from .cells import Cell
-from .effects import STALE_READS, Effect, Harm, is_measured, list_effects, merge_stops
+from .design import crashes_clients, list_studied
+from .effects import BOTH, STALE_READS, Effect, Harm, are_alike, merge_stops
 from .figures import LOST, STOPS
-from .matrix import NO_FAULTS, SCHEDULE
-from .phrases import describe_faults, join_words
+from .matrix import Matrix
+from .phrases import get_meaning, join_words, name_row
+from .trials import MARGINS, OWN_CRASHES, Contrast, Trial, list_trials
 
 SEPARATOR = "; "
-MAX_DIFFERENCES = 4
-MARGINS: Mapping[Harm, tuple[float, float]] = {
-    Harm.LOSS: (2, 10),
-    Harm.ANOMALY: (2, 10),
-    Harm.STOP: (1.2, 2),
-    Harm.FAILED: (1.5, 5),
-    Harm.LATENCY: (1.1, 0.5),
-    Harm.MEASURE: (2, 5),
-}
-"""The factor, and the amount in the effect's unit, by which one row must exceed another. Two runs take
-different courses whatever the setting does, so less may be chance.
-"""
-END_TO_END_MARGIN = (1.5, 0.5)
-"""The time from an input to its result varies more, since it includes the wait for a consumer's turn."""
+ANSWER_WIDTH = 100
+"""The answer leaves out details until it fits on one line."""
 
 
-class Trial(NamedTuple):
-    """The cells of all configurations under one failure, schedule or nemesis."""
+class Difference(msgspec.Struct, frozen=True, kw_only=True):
+    """One effect of one failure that is not the same in all configurations."""
 
-    label: str
-    when: str
-    cells: Sequence[Cell]
-    effects: Mapping[str, Sequence[Effect]]
-    """Those of each row that was run."""
-    is_timed: bool
-
-
-@dataclass(eq=False)
-class Contrast:
-    """One kind of effect in one trial. A row that did not have it has None."""
-
-    trial: Trial
-    by_row: Mapping[str, Effect | None]
-
-    @cached_property
-    def worst_row(self) -> str:
-        return max(self.by_row, key=lambda row: effect.high if (effect := self.by_row[row]) else -1)
-
-    @cached_property
-    def worst(self) -> Effect:
-        return max(filter(None, self.by_row.values()), key=lambda effect: effect.high)
-
-    @cached_property
-    def gap(self) -> float:
-        """By how much the worst row clearly exceeds the best one, or 0."""
-        worst = self.worst
-
-        # With nothing to compare it with, a harmful effect counts in full.
-        if len(self.trial.cells) == 1:
-            is_slight = worst.harm is Harm.FAILED and worst.high < MARGINS[Harm.FAILED][1]
-            return 0 if is_slight or worst.harm >= Harm.LATENCY else worst.high
-        if len(self.by_row) == 1:
-            return worst.high if worst.harm <= Harm.ANOMALY else 0
-
-        if worst.kind == (Harm.STOP, "output") and self._may_lack_inputs():
-            return 0
-        if None in self.by_row.values():
-            # An event that only some rows had is a fact, however rare. A measure may just be missing.
-            is_slight = worst.harm is Harm.STOP and worst.high < MARGINS[Harm.STOP][1]
-            return 0 if is_slight or worst.harm is Harm.MEASURE else worst.high
-
-        # All rows had the effect. Stops that all lasted until the fault ended show only the fault's length.
-        if all(effect and effect.is_endless for effect in self.by_row.values()):
-            return 0
-        least = min(effect.high for effect in self.by_row.values() if effect)
-        factor, amount = END_TO_END_MARGIN if worst.subject == END_TO_END else MARGINS[worst.harm]
-        return worst.low - least if worst.low > max(factor * least, least + amount) else 0
-
-    def _may_lack_inputs(self) -> bool:
-        """Return True if a stop of writes can explain a row's shorter stop of the output.
-
-        No input arrives while writes stop, so it is chance whether one waits for its result then.
-        """
-
-        def get_ceiling(row: str) -> float:
-            kinds = ((Harm.STOP, "writes"), (Harm.STOP, "output"))
-            return sum(effect.high for effect in self.trial.effects[row] if effect.kind in kinds)
-
-        return self.worst.low <= min(map(get_ceiling, self.by_row)) + MARGINS[Harm.STOP][1]
+    failure: str
+    kind: str
+    """`loss`, `anomaly`, `stop`, `failed`, `latency` or `measure`."""
+    change: Literal["worse", "better", "differs", "unclear"]
+    """How the second of two configurations compares with the first. `unclear` is a loss or an anomaly that
+    only some runs of one configuration showed.
+    """
+    texts: tuple[str, ...]
+    """The effect in each configuration."""
+    worst: str = ""
+    """The label of the configuration in which it is worst."""
+    effect: str = ""
+    when: str = ""
+    """The parts of a sentence about that one: `loses acknowledged writes`, `when the leader is cut off`."""
+    blocks: bool = False
+    """True if one failed node or zone stops only that configuration until it returns."""
+    column: str = ""
+    """The `nemesis` of its cells."""
 
 
-class Comparison:
-    """The trials of a study. `studied` has the names of the settings that it is about."""
+class Comparison(msgspec.Struct, frozen=True, kw_only=True):
+    """What the same failures did to several configurations, or to a single one."""
 
-    def __init__(
-        self,
-        cells: Iterable[Cell],
-        failures: Sequence[StandardFailure] = (),
-        studied: Collection[str] = (),
-        *,
-        crashes_clients: bool = False,
-    ) -> None:
-        """Group the cells into one trial for each nemesis or failure, and contrast the rows within each."""
-        self._cells = list(cells)
-        self._studied = studied
-        self._crashes_clients = crashes_clients
-        self.rows = list(dict.fromkeys(cell.row for cell in self._cells))
-        by_name = {failure.name: failure for failure in failures}
-        columns = dict.fromkeys(cell.nemesis for cell in self._cells)
-        self.trials = [self._build_trial(column, by_name.get(column)) for column in columns]
-        self._contrasts = [contrast for trial in self.trials for contrast in _list_contrasts(trial)]
+    labels: tuple[str, ...]
+    answer: str = ""
+    differences: tuple[Difference, ...] = ()
+    """The worst comes first. For a single configuration, these are its harmful effects."""
+    same: tuple[str, ...] = ()
+    """The failures under which nothing differs."""
+    untested: Mapping[str, str] = {}
+    """The changed settings on which no run depends, each with the reason."""
+    doubts: tuple[str, ...] = ()
+    """Sentences on the runs that are missing or inconclusive."""
+    notes: tuple[str, ...] = ()
+    """Sentences on the harm that all configurations share."""
+    meanings: Mapping[str, str] = {}
+    """What the anomalies in `differences` mean."""
+    hazards: tuple[UnshownHazard, ...] = ()
+    """The anomalies that the studied settings permit, in configurations that look safe."""
+    table: tuple[tuple[str, ...], ...] = ()
+    """Each failure, followed by all its effects in each configuration."""
 
-    def _build_trial(self, column: str, failure: StandardFailure | None) -> Trial:
-        cells = [cell for cell in self._cells if cell.nemesis == column]
-        is_calm = column in (NO_FAULTS, NO_FAULT.name)
-        # The workload's own crashes belong to a search, if standard failures give the times.
-        has_failures = any(cell.nemesis == NO_FAULT.name for cell in self._cells)
-        is_timed = failure is not None or (column in (NO_FAULTS, SCHEDULE) and not has_failures)
-        effects = {c.row: list_effects(c, is_timed=is_timed, is_calm=is_calm) for c in cells if c.runs}
-        if failure is not None:
-            return Trial(failure.name, failure.when, cells, effects, is_timed)
-        if column == NO_FAULTS and has_failures and self._crashes_clients:
-            return Trial("clients' own crashes", "when the clients crash at random", cells, effects, False)
-        label = {NO_FAULTS: "no nemesis", SCHEDULE: SCHEDULE}.get(column, f"nemesis {column}")
-        return Trial(label, describe_faults(column), cells, effects, is_timed)
 
-    def answer(self) -> list[str]:
-        """Return the summary, and then what the settings permit beyond it."""
-        return [*self.summarize(), *self._describe_hazards()]
+def compare_rows(
+    matrix: Matrix,
+    cells: Sequence[Cell],
+    timed: tuple[Matrix, Sequence[Cell]] | None = None,
+    untested: Mapping[str, str] | None = None,
+) -> Comparison:
+    """Compare the rows of a matrix. `timed` has its standard failures, if those are a separate matrix."""
+    trials = list_trials(matrix, cells)
+    if timed:
+        calm = OWN_CRASHES if crashes_clients(matrix) else None
+        trials = [*list_trials(*timed), *list_trials(matrix, cells, calm)]
+    labels = tuple(dict.fromkeys(cell.row for cell in cells))
 
-    def summarize(self) -> list[str]:
-        """Return the paragraphs that say what the runs showed, the most important difference first."""
-        lines = [self._describe_difference(first, others) for first, others in self._differences]
-        lines += self._describe_twins()
-        if not lines:
-            lines = [self._describe_sameness()]
-        elif summary := f"{self._describe_equal_stops()} {self._describe_safety()}".strip():
-            lines.append(summary)
-        return [*lines, *self._describe_doubts()]
+    # A difference that has not been repeated may be chance, so it is only a doubt.
+    settled = [trial for trial in trials if not trial.lacks_repeats]
+    contrasts = [contrast for trial in settled for contrast in trial.contrasts]
+    shown = sorted((each for each in contrasts if each.gap or each.is_unclear), key=_rank)
+    differences = _merge_stops(shown, labels)
 
-    def find_leading_cell(self) -> Cell | None:
-        """Return the worst cell of the first difference under a fault, or else that of the first stop."""
-        stops = [contrast for contrast in self._contrasts if contrast.worst.harm is Harm.STOP]
-        for contrast in [first for first, _ in self._differences] + stops:
-            if contrast.trial.is_timed and contrast.trial.cells[0].nemesis not in (NO_FAULTS, NO_FAULT.name):
-                return next(cell for cell in contrast.trial.cells if cell.row == contrast.worst_row)
-        return None
+    is_same = [trial for trial in settled if not trial.differs and not any(map(explain_doubt, trial.cells))]
+    anomalies = [each.worst.subject for each in shown if each.worst.harm is Harm.ANOMALY]
+    comparison = Comparison(
+        labels=labels,
+        differences=differences,
+        same=tuple(trial.failure.name for trial in is_same if len(labels) > 1),
+        untested=untested or {},
+        doubts=tuple(_describe_doubts(trials)),
+        notes=tuple(_describe_shared_harm(contrasts, len(trials))) if len(labels) > 1 else (),
+        meanings={name: get_meaning(name) for name in anomalies if name != STALE_READS},
+        hazards=tuple(_list_hazards(trials, list_studied(matrix))),
+        table=tuple((t.failure.name, *(_format_cell(t, cell) for cell in t.cells)) for t in trials),
+    )
+    return msgspec.structs.replace(comparison, answer=_write_answer(comparison, trials))
 
-    @cached_property
-    def _differences(self) -> list[tuple[Contrast, list[Contrast]]]:
-        """The most important kinds of difference, each with the other trials that show it."""
-        groups: dict[tuple[Harm, str, str], list[Contrast]] = {}
-        for contrast in (contrast for contrast in self._contrasts if contrast.gap):
-            worst = contrast.worst
-            # Writes and reads usually stop together, and several anomalies have one cause.
-            subject = worst.subject if worst.harm is Harm.MEASURE else ""
-            groups.setdefault((worst.harm, subject, contrast.worst_row), []).append(contrast)
 
-        chosen = []
-        for group in groups.values():
-            # Failures are declared from the most common to the rarest, so an earlier one wins a near tie.
-            largest = max(contrast.gap for contrast in group)
-            first = next(c for c in group if 2 * c.gap >= largest or c.worst.harm is Harm.LATENCY)
-            same = [c for c in group if c.trial is not first.trial and c.worst.subject == first.worst.subject]
-            chosen.append((first, same))
-        chosen.sort(key=lambda pair: _rank(pair[0]))
-        return chosen[:MAX_DIFFERENCES]
+def _rank(contrast: Contrast) -> tuple[bool, Harm, bool, int]:
+    """Sort by kind, and then by the size of the gap in powers of two. Failures are declared from the most
+    common to the rarest, so an earlier one wins a near tie.
+    """
+    harm, size = contrast.worst.harm, contrast.gap
+    if contrast.worst.subject == STALE_READS and size < MARGINS[Harm.ANOMALY][1]:
+        harm = Harm.FAILED  # A few stale reads matter less than a stop.
+    if harm is Harm.MEASURE:
+        size = 4 * size / contrast.worst.high  # A workload's measures have different units.
+    elif harm is Harm.LOSS:
+        size = 0  # It follows from the length of the fault, which says nothing about the risk.
+    return contrast.is_unclear, harm, not _blocks(contrast), -round(size).bit_length()
 
-    def _describe_difference(self, contrast: Contrast, others: Sequence[Contrast]) -> str:
-        worst = contrast.worst
-        by_clause: dict[str, list[str]] = {worst.clause: []}
-        for row, effect in contrast.by_row.items():
-            by_clause.setdefault(effect.clause if effect else worst.absence, []).append(row)
 
-        (clause, rows), *rest = by_clause.items()
-        comma = "," * (worst.harm is Harm.STOP and "," in clause)
-        sentences = [f"With {_name_rows(rows)}, {clause}{comma} {contrast.trial.when}."]
-        sentences += [f"With {_name_rows(rows)}, {clause}." for clause, rows in rest]
-        if labels := ", ".join(other.trial.label for other in others):
-            sentences.append(f"Also worse with {_name_rows([contrast.worst_row])}: {labels}.")
-        return "\n  ".join(sentences)
+def _blocks(contrast: Contrast) -> bool:
+    return contrast.trial.is_single and contrast.worst.is_endless and len(contrast.by_row) > 1
 
-    def _describe_twins(self) -> Iterator[str]:
-        """Yield a sentence for each group of rows whose runs had the very same histories."""
-        by_histories: dict[tuple[str | None, ...], list[str]] = {}
-        for cells in zip(*(trial.cells for trial in self.trials), strict=False):
-            by_histories.setdefault(tuple(cell.digest for cell in cells), []).append(cells[0].row)
-        for digests, rows in by_histories.items():
-            if len(rows) > 1 and all(digests):
-                yield f"The setting had no effect in these runs: {_name_rows(rows)} have identical histories."
 
-    def _describe_sameness(self) -> str:
-        if not any(cell.runs for cell in self._cells):
-            return "No run has finished."
-        if len(self.rows) == 1:
-            timed = " and no outage" * all(self._is_stop_measured(trial) for trial in self.trials)
-            return f"With {self.rows[0]}, these runs showed no anomaly{timed}."
-        what = "" if any(trial.is_timed for trial in self.trials) else " in their anomalies"
-        return f"{_name_rows(self.rows)} did not clearly differ{what}. {self._describe_safety()}".strip()
+def _merge_stops(contrasts: Sequence[Contrast], labels: Sequence[str]) -> tuple[Difference, ...]:
+    """Return the differences, with one for the stops of writes and reads where those are alike."""
+    stops = {(c.trial, c.worst.subject): c for c in contrasts if c.worst.harm is Harm.STOP}
+    differences = []
+    for contrast in contrasts:
+        writes, reads = stops.get((contrast.trial, "writes")), stops.get((contrast.trial, "reads"))
+        difference = _build_difference(contrast, labels)
+        is_pair = (
+            writes and reads and all(are_alike(writes.by_row.get(r), reads.by_row.get(r)) for r in labels)
+        )
+        if is_pair and contrast is reads:
+            continue
+        if is_pair and contrast is writes:
+            texts = tuple(text.replace("writes", BOTH, 1) for text in difference.texts)
+            difference = msgspec.structs.replace(difference, texts=texts)
+        differences.append(difference)
+    return tuple(differences)
 
-    def _describe_equal_stops(self) -> str:
-        stops = [contrast for contrast in self._contrasts if contrast.worst.harm is Harm.STOP]
-        is_same = stops and self._differences and not any(contrast.gap for contrast in stops)
-        return "The stops did not clearly differ." if is_same else ""
 
-    def _is_stop_measured(self, trial: Trial) -> bool:
-        return trial.is_timed and all(STOPS["writes"] in cell.figures for cell in trial.cells)
+def _build_difference(contrast: Contrast, labels: Sequence[str]) -> Difference:
+    worst = contrast.worst
 
-    def _describe_safety(self) -> str:
-        """Return what all rows lost, unless a difference has said it."""
-        harms = [contrast for contrast in self._contrasts if contrast.worst.harm <= Harm.ANOMALY]
-        if any(contrast.gap for contrast in harms) or not all(cell.is_conclusive for cell in self._cells):
-            return ""
-        claim = "No anomaly was found"
-        if all(LOST in cell.figures for cell in self._cells):
-            claim = "No acknowledged write was lost"
-            harms = [contrast for contrast in harms if contrast.worst.harm is Harm.LOSS]
-        whens = list(dict.fromkeys(contrast.trial.when for contrast in harms))
-        if len(whens) == len(self.trials):
-            return ""
-        return f"{claim}, except {join_words(whens)}." if whens else f"{claim}."
+    def describe(row: str) -> str:
+        if row not in contrast.by_row:
+            return "not known"
+        return effect.label if (effect := contrast.by_row[row]) else worst.absence
 
-    def _describe_doubts(self) -> Iterator[str]:
-        """Yield one sentence about the cells that show less than they should."""
-        doubts = [
-            (trial, cell, reason)
-            for trial in self.trials
-            for cell in trial.cells
-            if (reason := explain_doubt(cell))
-        ]
-        for trial, cell, reason in doubts[:1]:
-            more = f" The same goes for {format_count(len(doubts) - 1, 'other cell')}." * (len(doubts) > 1)
-            yield f"The result with {cell.row} {trial.when} is incomplete: {reason}.{more}"
+    change: Literal["worse", "better", "differs", "unclear"] = "differs"
+    if contrast.is_unclear:
+        change = "unclear"
+    elif len(labels) == 2:
+        change = "worse" if contrast.worst_row == labels[1] else "better"
+    return Difference(
+        failure=contrast.trial.failure.name,
+        kind=worst.harm.name.lower(),
+        change=change,
+        texts=tuple(map(describe, labels)),
+        worst=contrast.worst_row,
+        effect=worst.excess if contrast.is_shared else worst.action,
+        when=contrast.trial.failure.when,
+        blocks=_blocks(contrast),
+        column=contrast.trial.cells[0].nemesis,
+    )
 
-    def list_hazards(self) -> list[UnshownHazard]:
-        """Return the anomalies that the studied settings permit but that no run showed, for the rows that the
-        trials make look safe.
-        """
-        unsafe = {
-            row
-            for contrast in self._contrasts
-            if contrast.worst.harm <= Harm.ANOMALY and contrast.gap and len(self.rows) > 1
-            for row, effect in contrast.by_row.items()
-            if effect
-        }
-        # An anomaly that every row has, as after a power loss, says nothing about the setting.
-        shown = {name for cell in self._cells for name in cell.found} if len(self.rows) == 1 else set()
 
-        by_setting: dict[str, UnshownHazard] = {}
-        for cell in (cell for cell in self._cells if cell.row not in unsafe):
-            for hazard in cell.not_shown or ():
-                names = {setting.partition("=")[0] for setting in hazard.settings}
-                is_studied = not self._studied or not names.isdisjoint(self._studied)
-                if is_studied and shown.isdisjoint(hazard.anomalies):
-                    by_setting.setdefault(hazard.settings[0], hazard)
-        return list(by_setting.values())
-
-    def _describe_hazards(self) -> Iterator[str]:
-        for hazard in self.list_hazards():
-            yield f"These runs did not show it, but {hazard.describe()}."
-
-    def list_notes(self) -> list[str]:
-        """Return the losses and the anomalies that all rows share."""
-        notes = []
-        for harm, verb in ((Harm.LOSS, "loses data"), (Harm.ANOMALY, "shows {}")):
-            shared = [c for c in self._contrasts if c.worst.harm is harm and not c.gap]
-            if shared:
-                what = verb.format(join_words(list(dict.fromkeys(c.worst.subject for c in shared))))
-                whens = list(dict.fromkeys(contrast.trial.when for contrast in shared))
-                when = "under every failure" if len(whens) == len(self.trials) > 2 else join_words(whens)
-                notes.append(f"Every configuration {what} {when}.")
-        return notes
-
-    def build_table(self) -> list[list[str]]:
-        """Return the headings and the rows. The longer of the two dimensions runs downwards."""
-        table = [["", *self.rows]]
-        for trial in self.trials:
-            table.append([trial.label, *(self._format_cell(trial, cell) for cell in trial.cells)])
-        return (
-            table if len(self.trials) >= len(self.rows) else [list(row) for row in zip(*table, strict=True)]
+def _write_answer(comparison: Comparison, trials: Sequence[Trial]) -> str:
+    """Return the worst difference and what the other configuration pays, or else why there is none."""
+    if clear := [each for each in comparison.differences if each.change != "unclear"]:
+        return _describe_trade_off(clear)
+    if comparison.untested:
+        return f"not tested: nothing that ran depends on {join_words([*comparison.untested])}"
+    if comparison.differences:
+        first = comparison.differences[0]
+        return f"unclear: in some runs, {name_row(first.worst)} {first.effect} {first.when}"
+    if comparison.doubts:
+        return "unknown: some runs are missing or inconclusive, and the others show no " + (
+            "difference" if len(comparison.labels) > 1 else "harm"
         )
 
-    def _format_cell(self, trial: Trial, cell: Cell) -> str:
-        """Return the text of one cell of the table: its effects, and whether anything was left undecided."""
-        if not cell.runs:
-            return "not run"
-        differing = {c.worst.kind for c in self._contrasts if c.trial is trial and c.gap}
-
-        def is_shown(effect: Effect) -> bool:
-            # A workload's measure appears only if the answer names it, or if there is a single row.
-            if effect.harm is Harm.MEASURE:
-                is_named = any(first.worst.kind == effect.kind for first, _ in self._differences)
-                return (is_named and effect.kind in differing) or (len(self.rows) == 1 and effect.high > 0)
-            is_slight = effect.harm is Harm.FAILED and effect.high < MARGINS[Harm.FAILED][1]
-            return effect.kind in differing or not is_slight
-
-        parts = [effect.label for effect in merge_stops(list(filter(is_shown, trial.effects[cell.row])))]
-        if not cell.is_conclusive:
-            parts.append("inconclusive")
-        elif trial.is_timed and STOPS["writes"] not in cell.figures:
-            parts.append("outages not measured")
-        no_effect = "-" if trial.is_timed else f"none in {format_count(cell.runs, 'run')}"
-        return SEPARATOR.join(parts) or no_effect
+    cells = [cell for trial in trials for cell in trial.cells]
+    is_timed = any(trial.failure.is_timed for trial in trials) and all(
+        STOPS["writes"] in c.figures for c in cells
+    )
+    if len(comparison.labels) == 1:
+        return f"{name_row(comparison.labels[0])} showed no anomaly{' and no outage' * is_timed}"
+    if comparison.notes:
+        return "no difference: " + comparison.notes[0][0].lower() + comparison.notes[0][1:-1]
+    safety = (
+        "no acknowledged write was lost" if all(LOST in c.figures for c in cells) else "no anomaly was found"
+    )
+    return f"no difference, and {safety}"
 
 
-def _rank(contrast: Contrast) -> tuple[Harm, int]:
-    """Sort by kind, and then by the size of the gap in powers of two, so that near ties keep their order. So
-    do a workload's measures, which have different units.
-    """
-    harm = contrast.worst.harm
-    if contrast.worst.subject == STALE_READS and contrast.gap < MARGINS[Harm.ANOMALY][1]:
-        harm = Harm.FAILED  # A few stale reads matter less than a stop.
-    return harm, 0 if harm is Harm.MEASURE else -round(contrast.gap).bit_length()
+def _describe_trade_off(differences: Sequence[Difference]) -> str:
+    first = differences[0]
+    claim = f"{name_row(first.worst)} {first.effect}"
+    price = next((each for each in differences if each.worst != first.worst), None)
+    if price is None:
+        return f"{claim} {first.when}"
+    other = f"{name_row(price.worst)} {price.effect}"
+    brief = f"{name_row(price.worst)} stops for longer" if price.kind == "stop" else other
+    answers = [
+        f"{claim} {first.when}, and {other} {price.when}",
+        *(f"{claim}{when}, and {cost}" for when in (f" {first.when}", "") for cost in (other, brief)),
+    ]
+    return next((answer for answer in answers if len(answer) <= ANSWER_WIDTH), answers[-1])
 
 
-def _list_contrasts(trial: Trial) -> Iterator[Contrast]:
-    by_kind: dict[tuple[Harm, str], dict[str, Effect]] = {}
-    for row, effects in trial.effects.items():
-        for effect in effects:
-            by_kind.setdefault(effect.kind, {})[row] = effect
-
-    # The effects of a row with a loss or with stale reads leave out its other anomalies.
-    losing, stale = by_kind.get((Harm.LOSS, ""), {}), by_kind.get((Harm.ANOMALY, STALE_READS), {})
-    for (harm, subject), by_row in by_kind.items():
-        # A row whose runs decided nothing must not pass for the better one.
-        rows = [cell.row for cell in trial.cells if cell.row in by_row or is_measured(cell, harm, subject)]
-        if harm is Harm.ANOMALY:
-            rows = [row for row in rows if row in by_row or not (row in losing or row in stale)]
-        yield Contrast(trial, {row: by_row.get(row) for row in rows})
+def _describe_doubts(trials: Sequence[Trial]) -> Iterator[str]:
+    """Yield a sentence on the first cell that shows less than it should, and one on missing repetitions."""
+    doubts = [(t, cell, reason) for t in trials for cell in t.cells if (reason := explain_doubt(cell))]
+    for trial, cell, reason in doubts[:1]:
+        more = f" The same goes for {format_count(len(doubts) - 1, 'other result')}." * (len(doubts) > 1)
+        yield f"The result with {cell.row} {trial.failure.when} is incomplete: {reason}.{more}"
+    if pending := [trial.failure.name for trial in trials if trial.lacks_repeats]:
+        yield f"These failures differ, but were not repeated: {SEPARATOR.join(pending)}."
 
 
 def explain_doubt(cell: Cell) -> str:
@@ -350,5 +233,62 @@ def explain_doubt(cell: Cell) -> str:
     return cell.untested or ""
 
 
-def _name_rows(rows: Sequence[str]) -> str:
-    return join_words([f"'{row}'" if " " in row else row for row in rows])
+def _describe_shared_harm(contrasts: Sequence[Contrast], trials: int) -> Iterator[str]:
+    for harm, verb in ((Harm.LOSS, "loses data"), (Harm.ANOMALY, "shows {}")):
+        if shared := [
+            each for each in contrasts if each.worst.harm is harm and each.is_shared and not each.gap
+        ]:
+            what = verb.format(join_words(list(dict.fromkeys(each.worst.subject for each in shared))))
+            whens = list(dict.fromkeys(each.trial.failure.when for each in shared))
+            when = "under every failure" if len(whens) == trials > 2 else join_words(whens)
+            yield f"Every configuration {what} {when}."
+
+
+def _list_hazards(trials: Sequence[Trial], studied: Collection[str]) -> list[UnshownHazard]:
+    """Return the anomalies that the studied settings permit but that no run showed, for the rows that the
+    trials make look safe.
+    """
+    cells = [cell for trial in trials for cell in trial.cells]
+    is_single = len({cell.row for cell in cells}) == 1
+    unsafe = {
+        row
+        for trial in trials
+        for contrast in trial.contrasts
+        if contrast.worst.harm <= Harm.ANOMALY and (contrast.gap or contrast.is_unclear) and not is_single
+        for row, effect in contrast.by_row.items()
+        if effect
+    }
+    # An anomaly that every row has, as after a power loss, says nothing about the setting.
+    shown = {name for cell in cells for name in cell.found} if is_single else set()
+
+    by_setting: dict[str, UnshownHazard] = {}
+    for cell in (cell for cell in cells if cell.row not in unsafe):
+        for hazard in cell.not_shown or ():
+            names = {setting.partition("=")[0] for setting in hazard.settings}
+            is_studied = not studied or not names.isdisjoint(studied)
+            if is_studied and shown.isdisjoint(hazard.anomalies):
+                by_setting.setdefault(hazard.settings[0], hazard)
+    return list(by_setting.values())
+
+
+def _format_cell(trial: Trial, cell: Cell) -> str:
+    """Return all effects in one cell, and whether anything was left undecided."""
+    if not cell.runs:
+        return "not run"
+    differing = {contrast.worst.kind for contrast in trial.contrasts if contrast.gap}
+
+    def is_shown(effect: Effect) -> bool:
+        if effect.harm is Harm.MEASURE:
+            return effect.kind in differing or (len(trial.cells) == 1 and effect.high > 0)
+        is_slight = effect.harm is Harm.FAILED and effect.high < MARGINS[Harm.FAILED][1]
+        return effect.kind in differing or not is_slight
+
+    parts = [effect.label for effect in merge_stops(list(filter(is_shown, trial.effects[cell.row])))]
+    if not cell.is_conclusive:
+        parts.append("inconclusive")
+    elif trial.failure.is_timed and STOPS["writes"] not in cell.figures:
+        parts.append("outages not measured")
+    nothing = (
+        "no loss or stop" if trial.failure.is_timed else f"no anomaly in {format_count(cell.runs, 'run')}"
+    )
+    return SEPARATOR.join(parts) or nothing

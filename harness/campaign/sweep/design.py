@@ -1,9 +1,8 @@
-"""Designs a study: chooses what its author left open, and plans the standard failures of its rows."""
+"""Designs a study: plans the standard failures of its rows, which follow from their clusters."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -14,83 +13,26 @@ from ...api.schedule import Schedule
 from ...api.spec import Spec
 from ...api.standard_failures import NO_FAULT, StandardFailure
 from ...api.system import System
-from ...api.text.product_settings import list_equivalents, translate_settings
 from ...api.workload import Workload
-from ...run.planning.plan import has_unsafe_option
-from ..fitting_defaults import BUNDLED_SYSTEMS, PREFERRED_WORKLOADS
-from .failures import list_failures
+from ...run.planning.plan import has_unsafe_option, resolve_plan
+from .absences import list_absences
+from .choice import add_equivalents, list_workloads
+from .failures import apply_failure, list_failures
 from .matrix import NO_FAULTS, Matrix, Row, cell_spec
 
 SEEDS_OF_UNSAFE_WORKLOAD = 3
+LONG_MS = 180_000
+"""A workload that hangs for longer, as beyond `max.poll.interval.ms`, costs as much as all other failures
+together. That failure is left out if every row would wait equally long.
+"""
 
-
-def choose_options(given: Mapping[str, Any], rows: Sequence[Row]) -> dict[str, Any]:
-    """Return the system, the workload and the number of nodes that the rows need, unless they are `given`."""
-    varied = [name for row in rows for name in row.settings]
-    names = _add_equivalents(varied or given.get("settings", ()))
-    every_name = {*names, *_add_equivalents(given.get("settings", ()))}
-
-    name = given.get("system") or _choose_system(given, every_name)
-    system: System = registry.load("systems", name)
-    chosen = {} if name == Spec().system else {"system": name}
-    if "workload" not in given and (workload := _choose_workload(system, names, every_name)):
-        chosen["workload"] = workload
-
-    declared = [setting.name for setting in system.settings]
-    configs = [translate_settings(given.get("settings", {}) | row.settings, declared) for row in rows]
-    nodes = max(map(system.count_needed_nodes, configs), default=0)
-    size = {"nodes": nodes} if nodes > Spec().nodes else {}
-    return {field: value for field, value in {**chosen, **size}.items() if field not in given}
-
-
-def _add_equivalents(names: Collection[str]) -> set[str]:
-    return {ours for name in names for ours in (name, *list_equivalents(name))}
-
-
-def _count_declared(plugin: System | Workload, names: Collection[str]) -> int:
-    return sum(setting.name in names for setting in plugin.settings)
-
-
-def _choose_system(given: Mapping[str, Any], names: Collection[str]) -> str:
-    """Return the bundled system that knows the most of the settings, and the profile and the workload."""
-    if given.get("driver"):
-        return Spec().system
-
-    def measure_fit(name: str) -> tuple[bool, bool, int]:
-        system: System = registry.load("systems", name)
-        workload = given.get("workload") or _choose_workload(system, names, names)
-        plugin: Workload = registry.load("workloads", workload)
-        known = _count_declared(system, names) + _count_declared(plugin, names)
-        return plugin.requires <= system.capabilities, given.get("profile") in system.profiles, known
-
-    return max(BUNDLED_SYSTEMS, key=measure_fit)
-
-
-def _choose_workload(system: System, varied: Collection[str], every_name: Collection[str]) -> str:
-    """Return the workload that has the most of the settings as its own, or else the system's choice."""
-    own = {*every_name} - {setting.name for setting in system.settings}
-    suggested = system.choose_study_workload(varied)
-    if not own:
-        return suggested
-
-    able = {
-        name: workload
-        for name, workload in registry.load_available("workloads")
-        if workload.requires <= system.capabilities and _count_declared(workload, own)
-    }
-
-    def measure_fit(name: str) -> tuple[int, bool, bool, int]:
-        workload = able[name]
-        # A subclass has the settings of its base class too, so prefer general workloads with few settings.
-        is_general = name in PREFERRED_WORKLOADS
-        return _count_declared(workload, own), name == suggested, is_general, -len(workload.settings)
-
-    return max(able, key=measure_fit, default=suggested)
+_ByRow = dict[str, StandardFailure]
+"""One failure, as each row gets it."""
 
 
 def list_studied(matrix: Matrix) -> set[str]:
     """Return our names of the settings that the rows vary, or of all given ones if they vary none."""
-    return _add_equivalents([name for row in matrix.rows for name in row.settings] or matrix.settings)
+    return add_equivalents([name for row in matrix.rows for name in row.settings] or matrix.settings)
 
 
 def crashes_clients(matrix: Matrix) -> bool:
@@ -117,36 +59,87 @@ def needs_failures(matrix: Matrix) -> bool:
     return not (matrix.failures or matrix.answer or matrix.schedule or matrix.nemeses == (NO_FAULTS,))
 
 
-def plan_failures(matrix: Matrix, calm_ms: int | None = None) -> Matrix:
-    """Return the matrix that gives each row the standard failures that all rows have.
+def plan_failures(
+    matrix: Matrix, calm_ms: int | None = None, *, workloads: Sequence[str] | None = None
+) -> Matrix:
+    """Return the matrix that gives each row the same standard failures and absences.
 
-    `calm_ms` is the length of the run without a fault. Raises `UserError` for an invalid row.
+    `calm_ms` is the length of the run without a fault. With `workloads`, each further one adds the failures
+    that only it has, and a failure may choose its own. Raises `UserError` for an invalid row.
     """
+    specs = {row.name: cell_spec(matrix, row, NO_FAULTS, matrix.seed) for row in matrix.rows}
     studied = list_studied(matrix)
-    by_row: dict[str, dict[str, StandardFailure]] = {}
-    for row in matrix.rows:
-        try:
-            failures = list_failures(cell_spec(matrix, row, NO_FAULTS, matrix.seed), studied)
-        except UserError as error:
-            raise UserError(f"with {row.name}: {error}") from None
-        by_row[row.name] = {failure.name: failure for failure in failures}
+    planned: dict[str, _ByRow] = {}
+    for workload in workloads or [""]:
+        for name, by_row in _list_shared(specs, workload, studied):
+            planned.setdefault(name, by_row)
 
-    first, *others = by_row.values()
-    names = tuple(name for name in first if all(name in own for own in others))
-
-    # A failure's length depends on the settings. All rows get the longest, so that they can be compared.
-    longest = {name: max((own[name] for own in by_row.values()), key=_get_length) for name in names}
+    for absence in list_absences([*specs.values()], workloads or ()):
+        planned[absence.name] = dict.fromkeys(specs, absence)
     if calm_ms:
-        longest[NO_FAULT.name] = replace(NO_FAULT, time_limit_ms=calm_ms)
+        planned[NO_FAULT.name] = {
+            row: replace(calm, time_limit_ms=calm_ms) for row, calm in planned[NO_FAULT.name].items()
+        }
     return replace(
         matrix,
-        nemeses=names,
-        failures={row: tuple(_stretch(own[n], longest[n]) for n in names) for row, own in by_row.items()},
+        nemeses=tuple(planned),
+        failures={row: tuple(by_row[row] for by_row in planned.values()) for row in specs},
         rows=tuple(_without_predictions(row) for row in matrix.rows),
         expect=(),
         situations=(),
         measures=UNSET if matrix.nemeses else matrix.measures,
     )
+
+
+def choose_workloads(matrix: Matrix) -> list[str] | None:
+    """Return the workloads that the rows' settings need, or None if a row names its own."""
+    if any("workload" in row.changes for row in matrix.rows):
+        return None
+    varied = dict.fromkeys(name for row in matrix.rows for name in row.settings)
+    needed = list_workloads(registry.load("systems", matrix.system), varied, matrix.settings)
+    return list(dict.fromkeys(filter(None, [matrix.workload, *needed])))
+
+
+def _list_shared(specs: Mapping[str, Spec], workload: str, studied: set[str]) -> Iterator[tuple[str, _ByRow]]:
+    """Yield the failures of one workload that every row can have. No `workload` means that of the test."""
+    declared: dict[str, _ByRow] = {}
+    orders = []
+    for row, spec in specs.items():
+        try:
+            failures = list_failures(apply_failure(spec, replace(NO_FAULT, workload=workload)), studied)
+        except UserError as error:
+            raise UserError(f"with {row}: {error}") from None
+        orders.append([failure.name for failure in failures])
+        # A failure's own workload would leave out the settings for which another one was chosen.
+        is_usual = workload and workload == registry.load("systems", spec.system).choose_study_workload(())
+        for failure in failures:
+            own = failure.workload if is_usual and failure.workload else workload
+            declared.setdefault(failure.name, {})[row] = replace(failure, workload=own)
+
+    # The row with the most failures has them in their order, as when it has the most replicas.
+    for name in dict.fromkeys([*max(orders, key=len), *declared]):
+        # A failure's length depends on the settings. All rows get the longest, so that they can be compared.
+        by_row = declared[name]
+        longest = max(by_row.values(), key=_get_length)
+        is_equally_long = len(specs) > 1 and min(map(_get_length, by_row.values())) == longest.time_limit_ms
+        if is_equally_long and longest.time_limit_ms > LONG_MS and longest.schedule == Schedule():
+            continue
+        if all(row in by_row or _can_borrow(spec, longest) for row, spec in specs.items()):
+            yield name, {row: _stretch(by_row.get(row, longest), longest) for row in specs}
+
+
+def _can_borrow(spec: Spec, failure: StandardFailure) -> bool:
+    """Return True if another row's failure is valid for this one, and names its targets.
+
+    Three dead brokers tell five replicas from three. A role such as a follower may not exist, however.
+    """
+    if not failure.schedule or any("(" in fault.selector for fault in failure.schedule.faults):
+        return False
+    try:
+        resolve_plan(apply_failure(spec, failure))
+    except UserError:
+        return False
+    return True
 
 
 def _get_length(failure: StandardFailure) -> int:
@@ -159,7 +152,8 @@ def _stretch(failure: StandardFailure, longest: StandardFailure) -> StandardFail
         return failure
     pairs = zip(failure.schedule.faults, longest.schedule.faults, strict=True)
     faults = tuple(replace(own, at_ms=other.at_ms, duration_ms=other.duration_ms) for own, other in pairs)
-    return replace(failure, schedule=Schedule(faults), time_limit_ms=longest.time_limit_ms)
+    settings = {**failure.settings, **longest.settings}
+    return replace(failure, schedule=Schedule(faults), time_limit_ms=longest.time_limit_ms, settings=settings)
 
 
 def _without_predictions(row: Row) -> Row:

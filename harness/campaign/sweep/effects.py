@@ -1,4 +1,4 @@
-"""Describes the effect of one failure on one configuration, as a table's cell and as a sentence."""
+"""Describes the effects of one failure on one configuration, each with its range over the runs."""
 
 from __future__ import annotations
 
@@ -7,17 +7,18 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from ...api import anomalies
+from ...api.diagnosis.units import read_units
 from ...api.impact import END_TO_END
-from ...api.text.formatting import format_count
 from .cells import Cell
 from .figures import FAILED, IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
-from .phrases import get_meaning, sort_anomalies
+from .phrases import sort_anomalies
 
 MIN_SLOWDOWN_MS = 100
 FAILURES = (FAILED, FAILED + IN_FAULTS)
 """A cell has the first if its runs had no faults, and otherwise the second."""
 LATENCY = " latency"
 STALE_READS = "stale reads"
+BOTH = "writes and reads"
 
 
 class Harm(IntEnum):
@@ -41,10 +42,12 @@ class Effect(NamedTuple):
     """The least and the most that any run had."""
     label: str
     """The text in a table."""
-    clause: str
-    """The text in a sentence."""
     absence: str
-    """The clause for a configuration without this effect."""
+    """The text for a configuration without this effect."""
+    action: str
+    """What the configuration does, as in `loses acknowledged writes`."""
+    excess: str
+    """The same if the other configurations do it too, but less."""
     is_endless: bool = False
     """True for a stop that only the end of the fault ended."""
 
@@ -65,8 +68,22 @@ def list_effects(cell: Cell, *, is_timed: bool, is_calm: bool) -> list[Effect]:
             effects += _list_latencies(cell)
         elif not is_stopped:
             effects += _list_slowdowns(cell)
+    if is_timed or is_calm:
         effects += _list_measures(cell)
     return effects
+
+
+def format_span(low: float, high: float, unit: str = "") -> str:
+    """Return a range such as `8 to 10 s`, or one number if both ends look the same."""
+    digits = 1 if high < (100 if unit == "ms" else 3) and unit in ("s", "ms", "%") else 0
+    if not unit and (low % 1 or high % 1) and high < 100:
+        digits = 2 if high < 10 else 1
+    ends = dict.fromkeys(f"{value:,.{digits}f}" if value else "0" for value in (low, high))
+    return f"{' to '.join(ends)} {unit}".strip()
+
+
+def _count(low: float, high: float, noun: str) -> str:
+    return f"{format_span(low, high)} {noun}{'s' * (high != 1)}"
 
 
 def _list_anomalies(cell: Cell) -> Iterator[Effect]:
@@ -75,46 +92,65 @@ def _list_anomalies(cell: Cell) -> Iterator[Effect]:
     """
     names = sort_anomalies(cell.found)
     losses = [name for name in names if anomalies.get_anomaly_definition(name).loss]
+    lost, stale = cell.figures.get(LOST), cell.figures.get(STALE_READS)
 
     def count_runs(name: str) -> str:
-        return f" in {cell.found[name]} of {cell.runs} runs" if cell.runs > 1 else ""
+        return f" in {cell.found[name]} of {cell.runs} runs" if cell.found[name] < cell.runs else ""
 
-    lost = cell.figures.get(LOST)
     if lost and lost.high:
-        runs = count_runs(losses[0]) if losses else ""
-        label = f"{_format_most(lost, 'write')} lost{runs}"
-        clause = f"{_format_most(lost, 'acknowledged write')} {'is' if lost.high == 1 else 'are'} lost{runs}"
-        yield Effect(Harm.LOSS, "", lost.low, lost.high, label, clause, "none is lost")
+        label = _describe_loss(lost) + (count_runs(losses[0]) if losses else "")
+        action, excess = "loses acknowledged writes", "loses more acknowledged writes"
+        yield Effect(Harm.LOSS, "", lost.low, lost.high, label, "nothing lost", action, excess)
     elif losses:
-        text = f"({losses[0]}){count_runs(losses[0])}"
-        yield Effect(Harm.LOSS, "", 1, 1, f"data lost {text}", f"data is lost {text}", "none is lost")
-    elif names and (stale := cell.figures.get(STALE_READS)) and stale.high:
-        label = f"{_format_most(stale, 'stale read')}{count_runs(names[0])}"
-        clause = f"clients get {label}"
-        yield Effect(Harm.ANOMALY, STALE_READS, stale.low, stale.high, label, clause, "they get none")
+        low, high, text = _count_affected(cell, losses[0])
+        label = f"data lost: {text}{count_runs(losses[0])}"
+        yield Effect(
+            Harm.LOSS, "", low, high, label, "nothing lost", f"loses data ({losses[0]})", "loses more data"
+        )
+    elif names and stale and stale.high:
+        label = _count(stale.low, stale.high, "stale read") + count_runs(names[0])
+        action, excess = "returns stale reads", "returns more stale reads"
+        yield Effect(Harm.ANOMALY, STALE_READS, stale.low, stale.high, label, "no stale read", action, excess)
     else:
         for name in names:
-            clause = f"{get_meaning(name)} ({name}){count_runs(name)}"
-            yield Effect(Harm.ANOMALY, name, 1, 1, name + count_runs(name), clause, "that did not happen")
+            low, high, text = _count_affected(cell, name)
+            action, excess = f"shows the anomaly {name}", f"shows more of the anomaly {name}"
+            yield Effect(Harm.ANOMALY, name, low, high, text + count_runs(name), f"no {name}", action, excess)
 
 
-def _format_most(figure: Figure, noun: str) -> str:
-    bound = "at least " if figure.at_least else "up to " * (figure.low < figure.high)
-    return bound + format_count(round(figure.high), noun)
+def _describe_loss(lost: Figure) -> str:
+    """Return a loss as seconds of writes too, because its count depends on the rate of the workload."""
+    bound = "at least " * lost.at_least
+    if not lost.format_longest():
+        return f"{bound}{_count(lost.low, lost.high, 'write')} lost"
+    seconds = format_span(lost.shortest_s or 0, lost.longest_s or 0, "s")
+    return f"{bound}{seconds} of writes lost ({_count(lost.low, lost.high, 'write')})"
+
+
+def _count_affected(cell: Cell, anomaly: str) -> tuple[int, int, str]:
+    """Return the fewest and the most items that an anomaly affected in a run, and a text that names it."""
+    low, high = cell.affected.get(anomaly, (int(cell.found[anomaly] == cell.runs), 1))
+    nouns = {units[anomaly].noun for units in read_units().values() if anomaly in units}
+    if len(nouns) != 1 or anomaly not in cell.affected:
+        return low, high, anomaly
+    return low, high, f"{anomaly} ({_count(low, high, nouns.pop().removeprefix('acknowledged '))})"
 
 
 def _list_stops(cell: Cell) -> Iterator[Effect]:
     for subject, name in STOPS.items():
         if (figure := cell.figures.get(name)) and figure.high:
-            stop, absence = ("stops", "does not stop") if subject == "output" else ("stop", "do not stop")
             is_endless = figure.until_healed and not (figure.healed_runs or figure.outlasts)
-            text = f"{subject} {stop} for {figure.format_spread()}"
-            if is_endless:
-                # Output can resume for a while, or stop long after the fault began.
-                total = figure.format_median() + " in all" * (subject == "output")
-                text = f"{subject} {stop} until the fault ends ({total})"
             most = max(figure.high, figure.at_most or 0)
-            yield Effect(Harm.STOP, subject, figure.low, most, text, text, f"{subject} {absence}", is_endless)
+            if figure.at_least:
+                length = f"for {'at least ' * (figure.at_most is None)}{format_span(figure.low, most, 's')}"
+            else:
+                length = f"for {format_span(figure.low, figure.high, 's')}"
+            length = "until healed" if is_endless else length
+            label = f"{subject} stop{'s' * (subject == 'output')} {length}"
+            action = f"stops {subject} {length}"
+            excess = action if is_endless else f"stops {subject} for longer"
+            absence = f"{subject} do{'es' * (subject == 'output')} not stop"
+            yield Effect(Harm.STOP, subject, figure.low, most, label, absence, action, excess, is_endless)
 
 
 def _list_failed_requests(cell: Cell) -> Iterator[Effect]:
@@ -122,37 +158,33 @@ def _list_failed_requests(cell: Cell) -> Iterator[Effect]:
     for name, figure in shares:
         # A result that never arrives is a loss or a stop.
         if figure.high and name != END_TO_END:
-            percent = round(figure.high, 0 if figure.high >= 10 else 1)
-            share = f"{'up to ' * (figure.low < figure.high)}{percent:g} %"
-            text = f"{share} of {name.removesuffix('s')}s failed"
-            yield Effect(Harm.FAILED, name, figure.low, figure.high, text, text, f"no {name} failed")
+            plural = f"{name.removesuffix('s')}s"
+            label = f"{format_span(figure.low, figure.high, '%')} of {plural} failed"
+            texts = (label, f"no {name} failed", f"fails {plural}", f"fails more {plural}")
+            yield Effect(Harm.FAILED, name, figure.low, figure.high, *texts)
 
 
 def _list_latencies(cell: Cell) -> Iterator[Effect]:
     for name, figure in _list_own_figures(cell, LATENCY):
-        time = figure.format_spread()
-        article = "an" if name.startswith(tuple("aeiou")) else "a"
-        subject = "the way from input to result" if name == END_TO_END else f"{article} {name}"
-        clause = f"{subject} takes {time}"
-        yield Effect(
-            Harm.LATENCY, name, figure.low, figure.high, f"{name} {time}", clause, "it is not measured"
-        )
+        label, action = f"{name} {format_span(figure.low, figure.high, 'ms')}", f"has a higher {name} latency"
+        yield Effect(Harm.LATENCY, name, figure.low, figure.high, label, "not measured", action, action)
 
 
 def _list_slowdowns(cell: Cell) -> Iterator[Effect]:
     for name, figure in _list_own_figures(cell, f"{LATENCY}{IN_FAULTS}"):
         usual = cell.figures.get(f"{name}{LATENCY}")
         if usual and figure.low > max(SLOWDOWN * usual.high, MIN_SLOWDOWN_MS):
-            text = f"{name} slows to {figure.format_spread()}"
-            yield Effect(Harm.LATENCY, name, figure.low, figure.high, text, text, "it does not")
+            label = f"{name} slows to {format_span(figure.low, figure.high, 'ms')}"
+            action = f"has a higher {name} latency"
+            yield Effect(Harm.LATENCY, name, figure.low, figure.high, label, "no slowdown", action, action)
 
 
 def _list_measures(cell: Cell) -> Iterator[Effect]:
     for name, figure in cell.figures.items():
         if figure.kind in ("workload", "failover") and name != STALE_READS:
-            text = f"{name}: {figure.format_spread()}"
-            clause = f"{name} {'reach' if name.endswith('s') else 'reaches'} {figure.format_spread()}"
-            yield Effect(Harm.MEASURE, name, figure.low, figure.high, text, clause, "it is not measured")
+            label = f"{name}: {format_span(figure.low, figure.high, figure.unit)}"
+            action = f"has more {name}" if name.endswith("s") else f"has a higher {name}"
+            yield Effect(Harm.MEASURE, name, figure.low, figure.high, label, "not measured", action, action)
 
 
 def _list_own_figures(cell: Cell, suffix: str) -> Iterator[tuple[str, Figure]]:
@@ -171,11 +203,18 @@ def is_measured(cell: Cell, harm: Harm, subject: str) -> bool:
     return cell.is_conclusive
 
 
+def are_alike(writes: Effect | None, reads: Effect | None) -> bool:
+    """Return True if one text can stand for the stops of writes and of reads, or for the lack of both."""
+    if writes is None or reads is None:
+        return writes is reads
+    is_close = max(abs(writes.low - reads.low), abs(writes.high - reads.high)) <= MAX_MARGIN_S
+    return writes.is_endless == reads.is_endless and (writes.is_endless or is_close)
+
+
 def merge_stops(effects: Sequence[Effect]) -> list[Effect]:
-    """Return the effects, with the longer one in place of the stops of writes and reads if they are alike."""
+    """Return the effects, with one stop in place of those of writes and reads if they are alike."""
     pair = [effect for effect in effects if effect.harm is Harm.STOP and effect.subject != "output"]
-    if len(pair) < 2 or abs(pair[0].low - pair[1].low) > MAX_MARGIN_S:
+    if len(pair) < 2 or not are_alike(*pair):
         return list(effects)
-    longer = max(pair, key=lambda effect: effect.low)
-    both = longer._replace(label=longer.label.replace(longer.subject, "writes and reads", 1))
+    both = pair[0]._replace(label=pair[0].label.replace(pair[0].subject, BOTH, 1))
     return [both if effect is pair[0] else effect for effect in effects if effect is not pair[1]]

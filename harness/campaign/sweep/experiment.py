@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from ...api import registry
 from ...api.settings import ANY, Setting, Value, format_setting_value
@@ -11,6 +11,7 @@ from ...api.workload import Workload
 from ...run.planning.hazards import find_table
 from ...run.planning.nemesis_selection import parse_nemesis_names
 from ..ineffective_options import describe_ignored_settings
+from .choice import add_equivalents
 from .design import list_studied
 from .matrix import Matrix, cell_spec
 
@@ -40,12 +41,17 @@ def describe_experiment(matrix: Matrix) -> list[str]:
     return lines
 
 
-def list_ignored_settings(matrix: Matrix) -> list[str]:
-    """Return a sentence for each setting of a row that its runs ignore."""
+def list_ignored_settings(matrix: Matrix, omitted: Collection[str] = ()) -> list[str]:
+    """Return a sentence for each setting of a row that its runs ignore, unless it is `omitted`."""
     ignored: dict[str, str] = {}
     for row in matrix.rows:
-        ignored = describe_ignored_settings(cell_spec(matrix, row, "none", matrix.seed)) | ignored
-    varied = list_studied(matrix)
+        # A study can have a workload for each setting, so one that uses it is enough.
+        specs = [cell_spec(matrix, row, column, matrix.seed) for column in matrix.nemeses]
+        first, *others = map(
+            describe_ignored_settings, {each.workload: each for each in specs[::-1]}.values()
+        )
+        ignored = {name: text for name, text in first.items() if all(name in own for own in others)} | ignored
+    varied = list_studied(matrix) - add_equivalents(omitted)
     return [f"{sentence}." for name, sentence in ignored.items() if name in varied]
 
 

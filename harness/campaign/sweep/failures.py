@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import TypeVar
+from collections.abc import Collection, Mapping, Set
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
 from ...api import registry
 from ...api.config.real_defaults import DEFAULTS, REAL
+from ...api.durations import shift_fault
 from ...api.errors import make_unknown_name_error
 from ...api.schedule import Schedule
 from ...api.spec import Spec
 from ...api.standard_failures import NO_FAULT, StandardFailure
 from ...api.system import System
+from ...api.topology import CLIENT_HOST_PREFIX
 from ...api.workload import Workload
 from ...run.planning.plan import resolve_plan
+from .choice import add_equivalents
 
 SEEDS = 1
-"""The default for standard failures, whose times hardly depend on the seed."""
+REPEATS = 3
+"""Each standard failure runs once. If the rows then differ, it runs this often in all."""
+MOMENT_MS, MAX_DELAY_MS = 1_700, 10_000
+"""Each repetition begins this much later, so that it meets a periodic timer at another point."""
 MAX_RATE = 30.0
 """The default rate is half the workload's own, but at most this. A lower one blurs a group's outages."""
 
@@ -33,6 +39,11 @@ def list_failures(spec: Spec, studied: Collection[str] = ()) -> list[StandardFai
         if not failure.only_for or any(part in name for part in failure.only_for for name in studied)
     ]
     return [NO_FAULT, *relevant]
+
+
+def selects_failures(spec: Spec) -> bool:
+    """Return True if the system names the settings for which it needs some of its failures."""
+    return any(failure.only_for for failure in _list_declared(spec))
 
 
 def find_failure(spec: Spec, name: str, duration_ms: int | None = None) -> StandardFailure:
@@ -59,23 +70,63 @@ def _list_declared(spec: Spec) -> list[StandardFailure]:
 
 def apply_failure(spec: T, failure: StandardFailure) -> T:
     """Return the run of one failure, at the product's defaults and under a steady workload. The settings and
-    the rate of `spec` take precedence.
+    the rate of `spec` take precedence, except over the failure's `overrides`.
     """
     system: System = registry.load("systems", spec.system)
-    workload: Workload = registry.load("workloads", spec.workload)
+    workload: Workload = registry.load("workloads", failure.workload or spec.workload)
 
     declared = {setting.name for setting in (*system.settings, *workload.settings)}
     defaults = {DEFAULTS.name: REAL, **workload.steady_settings, **failure.settings}
     set_by_profile = {*system.profiles.get(spec.profile, ()), *workload.profiles.get(spec.profile, ())}
-    settings = {name: value for name, value in defaults.items() if name in declared - set_by_profile}
+    given = _drop_foreign(spec.settings, declared) if failure.workload else spec.settings
+    given = {
+        name: value for name, value in given.items() if add_equivalents([name]).isdisjoint(failure.overrides)
+    }
+
+    # Two names of one setting must not disagree, so a default yields to each name that the user gave.
+    unset = declared - set_by_profile - add_equivalents(given)
+    settings = {name: value for name, value in defaults.items() if name in unset}
 
     has_faults = failure.schedule != Schedule()
     return replace(
         spec,
-        settings=settings | spec.settings,
+        workload=failure.workload or spec.workload,
+        settings={**settings, **given, **failure.overrides},
         schedule=failure.schedule if has_faults else None,
         nemesis=failure.nemesis or "none",
         episodes="",
         time_limit_ms=failure.time_limit_ms or spec.time_limit_ms,
         rate=spec.rate or min(MAX_RATE, workload.default_rate / 2),
     )
+
+
+def _drop_foreign(settings: Mapping[str, Any], declared: Set[str]) -> dict[str, Any]:
+    """Return the settings without those that only other workloads have, which a run would reject."""
+    if not (unknown := [name for name in settings if declared.isdisjoint(add_equivalents([name]))]):
+        return dict(settings)
+    owned = {setting.name for _, each in registry.load_available("workloads") for setting in each.settings}
+    foreign = [name for name in unknown if not owned.isdisjoint(add_equivalents([name]))]
+    return {name: value for name, value in settings.items() if name not in foreign}
+
+
+def delay_faults(spec: T, repetition: int, timed_settings: Collection[str] = ()) -> T:
+    """Return the run with its faults at another moment, and with them the `timed_settings`."""
+    by_ms = repetition * MOMENT_MS % MAX_DELAY_MS
+    if not by_ms or not (spec.schedule or timed_settings):
+        return spec
+    faults = [shift_fault(fault, by_ms) for fault in spec.schedule.faults] if spec.schedule else []
+    return replace(
+        spec,
+        schedule=Schedule(tuple(faults)) if faults else None,
+        settings=spec.settings | {name: int(spec.settings[name]) + by_ms for name in timed_settings},
+        time_limit_ms=spec.time_limit_ms + by_ms,
+    )
+
+
+def is_single(failure: StandardFailure) -> bool:
+    """Return True if just one server, or one zone, is down or cut off."""
+    faults = failure.schedule.faults if failure.schedule else ()
+    if len(faults) != 1 or faults[0].kind not in ("stop", "kill", "partition"):
+        return False
+    selector = faults[0].selector
+    return selector != "all" and "+" not in selector and not selector.startswith(CLIENT_HOST_PREFIX)

@@ -60,6 +60,8 @@ class Figure(msgspec.Struct, frozen=True, omit_defaults=True):
     largest: int | None = None
     longest_s: float | None = None
     """For the loss, the most writes and the most seconds of writes that one fault lost in any run."""
+    shortest_s: float | None = None
+    """The same seconds in the run that lost the fewest."""
 
     @property
     def ceiling(self) -> float:
@@ -291,6 +293,7 @@ def _merge(figures: list[Figure]) -> Figure:
         high=max(values),
         largest=max((figure.largest for figure in figures if figure.largest is not None), default=None),
         longest_s=max(seconds) if len(seconds) == len(figures) else None,
+        shortest_s=min(seconds) if len(seconds) == len(figures) else None,
         partial=any(values) and all(figure.partial for figure in figures if figure.median),
         at_least=any(figure.at_least for figure in figures),
         at_most=max(upper_bounds) if len(upper_bounds) == len(figures) else None,

@@ -4,6 +4,7 @@ command-line options.
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import math
 from collections import Counter
@@ -19,7 +20,7 @@ from ...api.config.real_defaults import DEFAULTS
 from ...api.errors import UserError, make_unknown_name_error
 from ...api.settings import format_setting_value
 from ...api.spec import DERIVED_FIELDS, Spec
-from ...api.standard_failures import StandardFailure
+from ...api.standard_failures import NO_FAULT, StandardFailure
 from ...files.text import read_toml
 from ...files.toml_text import parse_toml
 from ...run.planning.config_parsing import convert_config_data_to_type, parse_duration_ms
@@ -28,8 +29,10 @@ from ...run.secrets import mask_secrets_in_spec
 from ..coverage import required_situations
 from ..definition import AtLeastOne, TestDefinition, apply_options_to_test, order_settings, parse_test_options
 from ..expect import parse_expected_anomalies
+from ..fitting_defaults import BUNDLED_SYSTEMS
 from .answer import validate_answer
-from .failures import SEEDS, apply_failure, find_failure
+from .choice import choose_options, list_unmodelled
+from .failures import REPEATS, SEEDS, apply_failure, delay_faults, find_failure, list_failures
 from .figures import TOTALS
 
 FORMAT_VERSION = 1
@@ -37,6 +40,10 @@ NO_FAULTS = "none"
 SCHEDULE = "schedule"
 """The names of the columns without a nemesis, and with a schedule."""
 FAILURE, FAILURE_DURATION = "failure", "failure-duration"
+FAILURE_WORKLOADS = ("group", "eos", "register")
+"""Those that have standard failures which the default workload lacks."""
+NODES = "nodes"
+"""The one option that `vary` accepts besides settings."""
 SHIPPED = "chaos_harness.harness.campaign.sweep.matrices"
 STUDIES = Path(__file__).with_name("studies")
 MAX_CELLS = 10_000
@@ -86,6 +93,12 @@ class Matrix(TestDefinition, frozen=True, kw_only=True):
     """The written answer, and the comparisons that the runs must confirm (see the module `answer`)."""
     failures: dict[str, tuple[StandardFailure, ...]] | msgspec.UnsetType = msgspec.UNSET
     """The standard failures of each row, if `nemeses` are their names. The first is that without a fault."""
+    named_failure: StandardFailure | msgspec.UnsetType = msgspec.UNSET
+    """The standard failure from which `schedule` comes."""
+    repeats: int | msgspec.UnsetType = msgspec.UNSET
+    """The number of runs of a standard failure under which the rows differ. Each has its own moment."""
+    unmodelled: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The settings that were the same in all rows, and were left out because chaos does not model them."""
 
     @property
     def needs_outages(self) -> bool:
@@ -108,9 +121,14 @@ def cell_spec(matrix: Matrix, row: Row, nemesis: str, seed: int) -> Spec:
         bugs=(*matrix.bugs, *row.bugs),
         **row.changes,
     )
+    failure = matrix.named_failure or NO_FAULT
     if matrix.failures:
         failures = matrix.failures[row.name]
-        test = apply_failure(test, next((f for f in failures if f.name == nemesis), failures[0]))
+        failure = next((each for each in failures if each.name == nemesis), failures[0])
+        test = apply_failure(test, failure)
+    if matrix.repeats:
+        timed = [name for name in failure.settings if name.endswith(".at.ms") and name in test.settings]
+        test = delay_faults(test, seed - matrix.seed, timed)
     return test.to_run_spec(seed)
 
 
@@ -281,7 +299,7 @@ def build_sweep_matrix_from_dict(given: Mapping[str, Any], folder: Path = Path()
 
     # A standard failure takes the place of the nemeses. A row may name its own only if the study does.
     if FAILURE in given:
-        return _schedule_failure(matrix, given, [row.get(FAILURE) for row in rows] or [None] * len(parsed))
+        return _schedule_failure(matrix, given, [row.get(FAILURE) for row in rows])
     if FAILURE_DURATION in given or any(FAILURE in row for row in rows):
         raise UserError(
             f'name the standard failure of the whole study first, as in {FAILURE} = "leader killed"'
@@ -297,7 +315,11 @@ def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], row_failures: Se
         raise UserError(f"`{FAILURE}` replaces the nemeses and the schedule: remove those")
     duration = given.get(FAILURE_DURATION)
     duration_ms = None if duration is None else parse_duration_ms(str(duration), FAILURE_DURATION)
-    specs = [cell_spec(matrix, row, NO_FAULTS, matrix.seed) for row in matrix.rows] or [matrix.to_run_spec()]
+    options = parse_test_options(list_test_options(given), Matrix)
+    matrix = msgspec.structs.replace(matrix, rows=matrix.rows or (Row(name=name_configuration(matrix)),))
+    matrix = drop_unmodelled(matrix)
+    matrix = _fit_failure(matrix, options | {"settings": matrix.settings}, str(given[FAILURE]))
+    specs = [cell_spec(matrix, row, NO_FAULTS, matrix.seed) for row in matrix.rows]
 
     def find_longest(name: Any) -> StandardFailure:
         # A failure's length depends on the settings. All rows get the same, so that they can be compared.
@@ -305,21 +327,52 @@ def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], row_failures: Se
         return max(failures, key=lambda failure: failure.time_limit_ms)
 
     rows = []
-    for row, name in zip(matrix.rows, row_failures, strict=True):
+    for row, name in itertools.zip_longest(matrix.rows, row_failures):
         failure = find_longest(name) if name else None
         changes = {"schedule": failure.schedule, "time_limit_ms": failure.time_limit_ms} if failure else {}
         rows.append(msgspec.structs.replace(row, changes=changes | row.changes))
 
-    common = find_longest(given[FAILURE])
-    options = parse_test_options(list_test_options(given), Matrix)
+    common = msgspec.structs.replace(find_longest(given[FAILURE]), workload="")
     if "time_limit_ms" in options:
         common = msgspec.structs.replace(common, time_limit_ms=0)  # Keep the user's time limit.
+    named = (
+        StandardFailure(name="each row's failure", when="under its failure") if any(row_failures) else common
+    )
     return msgspec.structs.replace(
         apply_failure(matrix, common),
+        named_failure=named,
+        # A written answer has its own claims, and its figures are those of the moment that it describes.
+        repeats=msgspec.UNSET if matrix.answer else options.get("seeds", REPEATS),
         nemeses=(SCHEDULE,),
         rows=tuple(rows),
         seeds=options.get("seeds", SEEDS),
     )
+
+
+def _fit_failure(matrix: Matrix, given: Mapping[str, Any], name: str) -> Matrix:
+    """Return the matrix with the system and the workload that use its settings, or else with others that have
+    the failure. What is `given` stays.
+    """
+    chosen = msgspec.structs.replace(matrix, **choose_options(given, matrix.rows))
+
+    def list_candidates() -> Iterator[Matrix]:
+        yield chosen
+        for system in (matrix.system,) if "system" in given else BUNDLED_SYSTEMS:
+            fitted = {"system": system} | choose_options({**given, "system": system}, matrix.rows)
+            for workload in () if "workload" in given else FAILURE_WORKLOADS:
+                yield msgspec.structs.replace(matrix, **fitted | {"workload": workload})
+
+    for candidate in list_candidates():
+        with contextlib.suppress(UserError):
+            spec = cell_spec(candidate, matrix.rows[0], NO_FAULTS, matrix.seed)
+            for failure in list_failures(spec, [*spec.settings]):
+                if failure.name == name:
+                    own = failure.workload if "workload" not in given else ""
+                    is_usual = (
+                        registry.load("systems", spec.system).choose_study_workload(()) == spec.workload
+                    )
+                    return msgspec.structs.replace(candidate, workload=own) if own and is_usual else candidate
+    return chosen
 
 
 def list_test_options(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -391,8 +444,11 @@ def apply_options_to_matrix(matrix: Matrix, given: Mapping[str, Any]) -> Matrix:
         )
         schedule = matrix.schedule if options["nemeses"] == [SCHEDULE] else None
         matrix = msgspec.structs.replace(without_answer(matrix), nemeses=(), schedule=schedule, rows=rows)
+        matrix = msgspec.structs.replace(matrix, named_failure=msgspec.UNSET, repeats=msgspec.UNSET)
 
     changed = apply_options_to_test(options, matrix)
+    if changed.repeats and "seeds" in parse_test_options(options, Matrix):
+        changed = msgspec.structs.replace(changed, repeats=changed.seeds)
     if DEFAULTS.name in matrix.settings and DEFAULTS not in registry.load("systems", changed.system).settings:
         # An adapter's servers have their real defaults anyway.
         settings = {name: value for name, value in changed.settings.items() if name != DEFAULTS.name}
@@ -411,6 +467,26 @@ def _parse_configuration_row(given: Any, at: str) -> Row:
     return msgspec.structs.replace(convert_config_data_to_type(own, Row, at), **of_row, changes=changes)
 
 
+def drop_unmodelled(matrix: Matrix) -> Matrix:
+    """Return the matrix without the product's settings that chaos does not model, if all rows share them.
+
+    A pasted configuration has many. One that differs between the rows stays, and is rejected.
+    """
+    own = [matrix.settings | row.settings for row in matrix.rows] or [matrix.settings]
+    common = [name for name, value in own[0].items() if all(each.get(name) == value for each in own)]
+    if matrix.driver or not (names := list_unmodelled(matrix.system, common)):
+        return matrix
+
+    def drop(settings: Mapping[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in settings.items() if name not in names}
+
+    kept = msgspec.structs.replace(matrix, settings=drop(matrix.settings), unmodelled=tuple(names))
+    rows = [msgspec.structs.replace(row, settings=drop(row.settings)) for row in matrix.rows]
+    if [row.name for row in rows] == [name_configuration(matrix)]:
+        rows = [msgspec.structs.replace(rows[0], name=name_configuration(kept))]
+    return msgspec.structs.replace(kept, rows=tuple(rows))
+
+
 def name_configuration(test: TestDefinition) -> str:
     """Return the profile and the settings of a test, as the name of a study's only row."""
     settings = mask_secrets_in_spec(test.to_run_spec()).settings
@@ -424,13 +500,20 @@ def combination_rows(vary: Mapping[str, Sequence[str]]) -> tuple[Row, ...]:
     none. The value `default` leaves a setting unset.
     """
     check_size("--vary", math.prod(map(len, vary.values())))
-    keys = list(vary)
     return tuple(
-        Row(
-            name=", ".join(f"{k}={v}" for k, v in zip(keys, values, strict=True)) or DEFAULT_ROW,
-            settings=order_settings(
-                {k: v for k, v in zip(keys, values, strict=True) if v != "default"}, "--vary"
-            ),
+        _build_row(dict(zip(vary, values, strict=True))) for values in itertools.product(*vary.values())
+    )
+
+
+def _build_row(values: Mapping[str, str]) -> Row:
+    settings = {key: value for key, value in values.items() if value != "default"}
+    size = {NODES: settings.pop(NODES)} if NODES in settings else {}
+    if not all(count.isdecimal() for count in size.values()):
+        raise UserError(
+            f"--vary {NODES}: expected numbers of nodes, as in {NODES}=3,5, but got '{size[NODES]}'"
         )
-        for values in itertools.product(*vary.values())
+    return Row(
+        name=", ".join(f"{key}={value}" for key, value in values.items()) or DEFAULT_ROW,
+        settings=order_settings(settings, "--vary"),
+        changes={key: int(count) for key, count in size.items()},
     )

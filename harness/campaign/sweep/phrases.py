@@ -21,6 +21,10 @@ def describe_faults(nemeses: str) -> str:
     return {"none": "without a nemesis", "schedule": "under the schedule"}.get(nemeses, f"under {nemeses}")
 
 
+def name_row(row: str) -> str:
+    return f"'{row}'" if " " in row else row
+
+
 def quote_rows(rows: Sequence[str]) -> str:
     return join_words([f"'{row}'" for row in rows])
 

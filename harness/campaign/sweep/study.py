@@ -7,43 +7,45 @@ from collections.abc import Iterable, Sequence
 from ...api import anomalies
 from .answer import fill_slots, list_objections
 from .cells import Cell
-from .comparison import Comparison, explain_doubt
-from .design import crashes_clients, list_studied
+from .comparison import Comparison, compare_rows, explain_doubt
 from .matrix import Matrix
-from .phrases import describe_faults
+from .phrases import describe_faults, join_words, name_row
 
 CONFIDENCE = 0.95
 
 
-def compare_rows(
-    matrix: Matrix, cells: Sequence[Cell], timed: tuple[Matrix, Sequence[Cell]] | None = None
-) -> Comparison:
-    """Compare the rows of a matrix. `timed` has its standard failures, if those are a separate matrix."""
-    planned, measured = timed or (matrix, ())
-    failures = next(iter((planned.failures or {}).values()), ())
-    return Comparison(
-        [*measured, *cells],
-        failures,
-        list_studied(matrix),
-        crashes_clients=bool(timed) and crashes_clients(matrix),
-    )
-
-
-def write_answer(matrix: Matrix, cells: Sequence[Cell], comparison: Comparison) -> list[str]:
-    """Return the lines of the answer: the written one if the matrix has one, and else the differences."""
+def write_answer(matrix: Matrix, cells: Sequence[Cell], comparison: Comparison) -> str:
+    """Return the written answer if the matrix has one, and else that of the comparison."""
     if not matrix.answer:
-        return "\n".join(comparison.answer()).splitlines()
+        return comparison.answer
     if objections := list_objections(matrix.answer, matrix.claims or (), cells):
-        return [" ".join(["These runs do not confirm the written answer.", *objections])]
-    return [fill_slots(matrix.answer, cells)]
+        return " ".join(["These runs do not confirm the written answer.", *objections])
+    return fill_slots(matrix.answer, cells)
+
+
+def list_conclusions(matrix: Matrix, cells: Sequence[Cell], comparison: Comparison) -> list[str]:
+    """Return the answer and its caveats as sentences, for an output without the table of differences."""
+    answer = write_answer(matrix, cells, comparison)
+    if matrix.answer:
+        return [answer]
+    notes = [note for note in comparison.notes if note[1:-1] not in answer]
+    figures = [
+        join_words(
+            [f"{text} with {name_row(row)}" for row, text in zip(comparison.labels, each.texts, strict=True)]
+        )
+        for each in comparison.differences[:1]
+    ]
+    meanings = [f"{name}: {meaning}." for name, meaning in comparison.meanings.items()][:1]
+    return [": ".join([answer, *figures]) + ".", *meanings, *comparison.doubts, *notes]
 
 
 def answer_matrix(matrix: Matrix, cells: Sequence[Cell], comparison: Comparison | None = None) -> list[str]:
     """Return one paragraph for each configuration, followed by the answer."""
     comparison = comparison or compare_rows(matrix, cells)
-    notes = () if matrix.answer else comparison.list_notes()
-    lines = (line.strip() for line in [*write_answer(matrix, cells, comparison), *notes])
-    return [*_describe_rows(cells), " ".join(lines)]
+    sentences = list_conclusions(matrix, cells, comparison)
+    hazards = () if matrix.answer else comparison.hazards
+    sentences += [f"These runs did not show it, but {hazard.describe()}." for hazard in hazards]
+    return [*_describe_rows(cells), " ".join(sentences)]
 
 
 def summarize_study(cells: Iterable[Cell]) -> list[str]:

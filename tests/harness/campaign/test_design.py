@@ -9,7 +9,8 @@ import pytest
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.api.standard_failures import NO_FAULT
 from chaos_harness.harness.campaign.engine import run_spec_with_each_seed
-from chaos_harness.harness.campaign.sweep.design import choose_options, count_search_seeds, plan_failures
+from chaos_harness.harness.campaign.sweep.choice import choose_options
+from chaos_harness.harness.campaign.sweep.design import count_search_seeds, plan_failures
 from chaos_harness.harness.campaign.sweep.experiment import list_ignored_settings
 from chaos_harness.harness.campaign.sweep.failures import apply_failure, list_failures
 from chaos_harness.harness.campaign.sweep.figures import summarize_impacts
@@ -106,10 +107,11 @@ def test_an_unsafe_workload_keeps_its_own_crashes(policy, is_needed):
     ids=lambda spec: f"{spec.system}-{spec.workload}",
 )
 def test_every_declared_failure_is_a_valid_run(spec):
-    failures = list_failures(spec, ["unclean.", "controller", "static", "replication.factor"])
+    failures = list_failures(spec)
     assert len({failure.name for failure in failures}) == len(failures) > 1
     for failure in failures[1:]:
-        assert resolve_plan(apply_failure(spec, failure)).schedule.faults
+        plan = resolve_plan(apply_failure(spec, failure))
+        assert plan.schedule.faults or plan.spec.config["group.hang.ms"]
 
 
 @pytest.mark.long
@@ -174,7 +176,7 @@ def test_a_search_keeps_its_cells_and_gets_its_times_from_the_failures(tmp_path)
     assert [cell["nemesis"] for cell in result["cells"]] == ["kill"]
     stops = {cell["nemesis"]: cell["figures"]["writes stopped"]["median"] for cell in result["failures"]}
     assert stops["no fault"] == stops["node killed"] == 0 < stops["power lost"]
-    assert "lose power" in result["answer"][-1]
+    assert "power lost" in {each["failure"] for each in result["comparison"]["differences"]}
 
 
 @pytest.mark.long

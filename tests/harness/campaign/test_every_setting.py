@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.standard_failures import NO_FAULT
-from chaos_harness.harness.campaign.sweep.design import choose_options, plan_failures
+from chaos_harness.harness.campaign.sweep.choice import choose_options
+from chaos_harness.harness.campaign.sweep.design import plan_failures
 from chaos_harness.harness.campaign.sweep.failures import apply_failure
 from chaos_harness.harness.campaign.sweep.figures import STOPS
 from chaos_harness.harness.campaign.sweep.folder import create_sweep_directory

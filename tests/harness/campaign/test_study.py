@@ -36,7 +36,9 @@ def cell(anomaly: str, nemesis: str = "kill") -> Cell:
 def test_data_loss_is_reported_as_loss(anomaly: str) -> None:
     told, short = summarize_study([cell(anomaly)])
     assert told == f"acks=1 loses data ({anomaly}) under kill (1 of 4 runs)"
-    assert short == f"With acks=1, data is lost ({anomaly}) in 1 of 4 runs under kill."
+    assert short == (
+        f"acks=1 loses data ({anomaly}) under kill: data lost: {anomaly} in 1 of 4 runs with acks=1."
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,4 +54,5 @@ def test_data_loss_is_reported_as_loss(anomaly: str) -> None:
 def test_other_anomalies_are_named(anomaly: str, meaning: str) -> None:
     """Whether a write was lost is not known of each of them."""
     _, short = summarize_study([cell(anomaly)])
-    assert short == f"With acks=1, {meaning} ({anomaly}) in 1 of 4 runs under kill."
+    assert short.startswith(f"acks=1 shows the anomaly {anomaly} under kill: {anomaly} in 1 of 4 runs")
+    assert short.endswith(f"{anomaly}: {meaning}.")

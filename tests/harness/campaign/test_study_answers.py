@@ -10,7 +10,7 @@ from chaos_harness.harness.api.impact import Downtime, FaultSpan, Latency, Outag
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.standard_failures import NO_FAULT, make_failure
 from chaos_harness.harness.campaign.sweep.cells import summarize_cells
-from chaos_harness.harness.campaign.sweep.comparison import Comparison
+from chaos_harness.harness.campaign.sweep.comparison import compare_rows
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row, RunCoordinates
 from chaos_harness.harness.campaign.sweep.table import _convert_run_to_table_row
 from tests.harness.campaign.test_trade_offs import run
@@ -19,6 +19,7 @@ from tests.seeds import examples
 FAILURES = {
     "killed": make_failure("killed", "when it is killed", "kill", "b1", 20_000),
     "cut": make_failure("cut", "when it is cut off", "partition", "b1", 20_000),
+    "both": make_failure("both", "when two are killed", "kill", "b1+b2", 20_000),
     "calm": NO_FAULT,
 }
 
@@ -34,67 +35,129 @@ def struck(stop=0.0, *, lost=0, until_healed=False, failed=0.0, **fields):
     )
 
 
-def compare(**by_failure):
-    """Compare the rows `x=1`, `x=2` and so on, given one run of each for every failure."""
-    failures = [FAILURES[name] for name in by_failure]
+def summarize(by_failure, repeats=msgspec.UNSET):
+    failures = tuple(FAILURES[name] for name in by_failure)
     lines = [
-        _convert_run_to_table_row(RunCoordinates(f"x={number}", failure.name, 0), line)
-        for failure, runs in zip(failures, by_failure.values(), strict=True)
-        for number, line in enumerate(runs, start=1)
+        _convert_run_to_table_row(RunCoordinates(f"x={number}", failure.name, seed), line)
+        for failure, rows in zip(failures, by_failure.values(), strict=True)
+        for number, runs in enumerate(rows, start=1)
+        for seed, line in enumerate(runs if isinstance(runs, list) else [runs])
     ]
-    rows = tuple(Row(name=name) for name in dict.fromkeys(line["row"] for line in lines))
-    matrix = Matrix(name="m", nemeses=tuple(failure.name for failure in failures), rows=rows, seeds=1)
-    return Comparison(summarize_cells(matrix, lines), failures, {"x"})
+    rows = tuple(
+        Row(name=name, settings={"x": name}) for name in dict.fromkeys(line["row"] for line in lines)
+    )
+    names, planned = tuple(failure.name for failure in failures), {row.name: failures for row in rows}
+    matrix = Matrix(name="m", nemeses=names, rows=rows, seeds=1, failures=planned, repeats=repeats)
+    return matrix, summarize_cells(matrix, lines)
+
+
+def compare(repeats=msgspec.UNSET, **by_failure):
+    """Compare the rows `x=1`, `x=2` and so on, given the run or the runs of each for every failure."""
+    return compare_rows(*summarize(by_failure, repeats))
+
+
+def list_rows(comparison):
+    return [(each.change, each.failure, *each.texts) for each in comparison.differences]
 
 
 def test_a_loss_leads_and_its_price_follows():
     comparison = compare(killed=[struck(8), struck(8)], cut=[struck(lost=107), struck(30)])
-    assert comparison.answer() == [
-        "With x=1, 107 acknowledged writes are lost when it is cut off.\n  With x=2, none is lost.",
-        "With x=2, writes stop for 30.0 s when it is cut off.\n  With x=1, writes do not stop.",
+    assert comparison.answer == (
+        "x=1 loses acknowledged writes when it is cut off, and x=2 stops writes for 30 s when it is cut off"
+    )
+    assert list_rows(comparison) == [
+        ("better", "cut", "107 writes lost", "nothing lost"),
+        ("worse", "cut", "writes do not stop", "writes stop for 30 s"),
     ]
-    assert comparison.build_table() == [
-        ["", "x=1", "x=2"],
-        ["killed", "writes stop for 8.0 s", "writes stop for 8.0 s"],
-        ["cut", "107 writes lost", "writes stop for 30.0 s"],
-    ]
-    leading = comparison.find_leading_cell()
-    assert (leading.row, leading.nemesis) == ("x=1", "cut")
+    assert comparison.same == ("killed",)
+    assert comparison.table == (
+        ("killed", "writes stop for 8 s", "writes stop for 8 s"),
+        ("cut", "107 writes lost", "writes stop for 30 s"),
+    )
 
 
 def test_a_loss_that_all_rows_share_is_a_note_and_hides_no_hazard():
     hazard = UnshownHazard(settings=("x=1",), anomalies=("lost-write",))
     held = struck(21, until_healed=True, not_shown=(hazard,))
     comparison = compare(killed=[held, struck(8)], cut=[struck(lost=97), struck(lost=110)])
-    first, safety, caveat = comparison.answer()
-    assert first.startswith("With x=1, writes stop until the fault ends (21.0 s) when it is killed.")
-    assert safety == "No acknowledged write was lost, except when it is cut off."
-    assert "x=1 permits lost-write" in caveat
-    assert comparison.list_notes() == ["Every configuration loses data when it is cut off."]
+    assert comparison.answer == "x=1 stops writes until healed when it is killed"
+    assert comparison.hazards == (hazard,)
+    assert comparison.notes == ("Every configuration loses data when it is cut off.",)
 
 
 def test_the_largest_difference_leads():
-    line, _ = compare(killed=[struck(12), struck(8)], cut=[struck(19), struck(3)]).answer()
-    assert (
-        line.startswith("With x=1, writes stop for 19.0 s when it is cut off.")
-        and "Also worse with x=1: killed" in line
-    )
+    comparison = compare(killed=[struck(12), struck(8)], cut=[struck(19), struck(3)])
+    assert [each.failure for each in comparison.differences] == ["cut", "killed"]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "texts"),
+    [
+        ((30, 35, 44), (8, 9, 10), ("writes stop for 30 to 44 s", "writes stop for 8 to 10 s")),
+        ((44, 40, 31), (30, 33, 38), None),
+        ((9, 8, 0), (0, 0, 0), None),
+    ],
+)
+def test_a_stop_differs_only_if_the_ranges_are_apart(first, second, texts):
+    comparison = compare(3, killed=[[*map(struck, first)], [*map(struck, second)]])
+    assert [each.texts for each in comparison.differences] == ([texts] if texts else [])
+    assert comparison.same == (() if texts else ("killed",))
+
+
+def test_a_difference_that_was_not_repeated_is_only_a_doubt():
+    comparison = compare(3, killed=[struck(30), struck(8)], cut=[struck(8), struck(8)])
+    assert comparison.answer.startswith("unknown") and not comparison.differences
+    assert comparison.same == ("cut",) and comparison.doubts[0].endswith("not repeated: killed.")
+
+
+def test_a_loss_in_some_runs_is_neither_a_difference_nor_the_same():
+    comparison = compare(3, killed=[[struck()] * 3, [struck(lost=9), struck(), struck(lost=4)]])
+    assert list_rows(comparison) == [
+        ("unclear", "killed", "nothing lost", "0 to 9 writes lost in 2 of 3 runs")
+    ]
+    assert comparison.answer.startswith("unclear") and not comparison.same
+
+
+def test_a_loss_is_given_as_seconds_of_writes_too():
+    def lose(writes, seconds):
+        line = struck(lost=writes)
+        loss = msgspec.structs.replace(line.impact.loss, longest_s=seconds)
+        return msgspec.structs.replace(line, impact=msgspec.structs.replace(line.impact, loss=loss))
+
+    [difference] = compare(killed=[[struck()] * 2, [lose(88, 8.2), lose(109, 10.4)]]).differences
+    assert difference.texts[1] == "8 to 10 s of writes lost (88 to 109 writes)"
+
+
+@pytest.mark.parametrize(("failure", "blocks"), [("killed", True), ("both", False)])
+def test_only_one_failed_node_blocks_the_service(failure, blocks):
+    [difference] = compare(**{failure: [struck(8), struck(21, until_healed=True)]}).differences
+    assert (difference.change, difference.blocks) == ("worse", blocks)
 
 
 @pytest.mark.parametrize(
     ("runs", "text"),
     [
-        ([struck(8, failed=0.3), struck(8)], "With x=1, 30 % of sends failed when it is killed."),
-        ([struck(8, failed=0.01), struck(8)], "With x=1, 1 % of sends failed"),
-        ([struck(8, failed=0.01), struck(9, failed=0.02)], "x=1 and x=2 did not clearly differ."),
-        ([struck(8, history_digest="a")] * 2, "The setting had no effect in these runs: x=1 and x=2"),
-        ([struck(8, history_digest=digest) for digest in "ab"], "x=1 and x=2 did not clearly differ."),
-        ([struck(seconds, until_healed=True) for seconds in (21, 11)], "x=1 and x=2 did not clearly differ."),
-        ([struck(8)], "With x=1, writes stop for 8.0 s when it is killed."),
+        ([struck(8, failed=0.3), struck(8)], "x=1 fails sends when it is killed"),
+        ([struck(8, failed=0.01), struck(8)], "x=1 fails sends when it is killed"),
+        (
+            [struck(8, failed=0.01), struck(9, failed=0.02)],
+            "no difference, and no acknowledged write was lost",
+        ),
+        ([struck(seconds, until_healed=True) for seconds in (21, 11)], "no difference"),
+        (
+            [struck(lost=9), struck(lost=11)],
+            "no difference: every configuration loses data when it is killed",
+        ),
+        ([struck(8)], "x=1 stops writes for 8 s when it is killed"),
     ],
 )
 def test_the_first_line(runs, text):
-    assert compare(killed=runs).answer()[0].startswith(text)
+    assert compare(killed=runs).answer.startswith(text)
+
+
+def test_an_untested_setting_is_never_called_the_same():
+    comparison = compare_rows(*summarize({"killed": [struck(8)] * 2}), untested={"x": "why"})
+    assert comparison.answer == "not tested: nothing that ran depends on x"
 
 
 @pytest.mark.parametrize(
@@ -108,12 +171,12 @@ def test_a_stop_of_writes_can_hide_one_of_the_output(writes, outputs, differs):
         faults = (msgspec.structs.replace(line.impact.faults[0], output=output),)
         return msgspec.structs.replace(line, impact=msgspec.structs.replace(line.impact, faults=faults))
 
-    assert ("output stops" in compare(killed=list(map(stall, outputs))).answer()[0]) is differs
+    assert ("stops output" in compare(killed=list(map(stall, outputs))).answer) is differs
 
 
 def test_latency_is_compared_without_a_fault():
-    line, _ = compare(calm=[run(ms=6.2), run(ms=7.7)]).answer()
-    assert line.startswith("With x=2, a send takes 7.7 ms without a fault.\n  With x=1, a send takes 6.2 ms.")
+    comparison = compare(calm=[run(ms=6.2), run(ms=7.7)])
+    assert list_rows(comparison) == [("worse", "no fault", "send 6.2 ms", "send 7.7 ms")]
 
 
 @pytest.mark.parametrize(("ms", "differs"), [(630, False), (900, True)])
@@ -123,7 +186,7 @@ def test_a_consumers_pace_is_no_difference_in_the_time_from_input_to_result(ms, 
         impact = msgspec.structs.replace(run().impact, latencies=(latency,))
         return msgspec.structs.replace(run(), impact=impact)
 
-    assert ("from input to result" in compare(calm=[take(ms), take(540)]).answer()[0]) is differs
+    assert ("end-to-end latency" in compare(calm=[take(ms), take(540)]).answer) is differs
 
 
 def test_requests_that_fail_without_a_fault_are_shown():
@@ -134,41 +197,41 @@ def test_requests_that_fail_without_a_fault_are_shown():
         )
 
     comparison = compare(calm=[fail(0.61), fail(0)])
-    assert (
-        comparison.answer()[0]
-        == "With x=1, 61 % of sends failed without a fault.\n  With x=2, no send failed."
-    )
-    assert comparison.build_table()[1][1].startswith("61 % of sends failed; send 1.0 ms")
+    assert list_rows(comparison) == [("better", "no fault", "61 % of sends failed", "no send failed")]
+    assert comparison.table[0][1].startswith("61 % of sends failed; send 1.0 ms")
 
 
-@pytest.mark.parametrize(
-    ("seconds", "text"),
-    [
-        (24, "until the fault ends (24.0 s)"),
-        (32, "for 32.0 s"),
-        (41, "for 41.0 s, mostly after the fault"),
-    ],
-)
+@pytest.mark.parametrize(("seconds", "text"), [(24, "until healed"), (32, "for 32 s"), (41, "for 41 s")])
 def test_a_stop_beyond_the_fault_of_20_seconds_does_not_end_with_it(seconds, text):
-    assert compare(killed=[struck(seconds, until_healed=True)]).build_table()[1][1] == f"writes stop {text}"
+    assert compare(killed=[struck(seconds, until_healed=True)]).table[0][1] == f"writes stop {text}"
 
 
 def test_an_inconclusive_row_is_never_called_safe():
     unknown = struck(verdict=Verdict.UNKNOWN, reason="nothing was read back")
     comparison = compare(killed=[struck(lost=5), unknown])
-    text = " ".join(comparison.answer())
-    assert "5 acknowledged writes are lost" in text and "none is lost" not in text
-    assert "x=2 when it is killed is incomplete: nothing was read back" in text
-    assert comparison.build_table()[-1] == ["x=2", "inconclusive"]
+    assert comparison.differences[0].texts == ("5 writes lost", "not known")
+    assert "x=2 when it is killed is incomplete: nothing was read back" in comparison.doubts[0]
+    assert comparison.table[0][-1] == "inconclusive" and not comparison.same
 
 
 @examples(200)
 @given(st.lists(st.tuples(st.integers(0, 60), st.integers(0, 3)), min_size=2, max_size=4))
 def test_the_answer_agrees_with_the_measurements(rows):
-    first = compare(killed=[struck(stop, lost=lost) for stop, lost in rows]).answer()[0]
+    comparison = compare(killed=[struck(stop, lost=lost) for stop, lost in rows])
     stops, losses = zip(*rows, strict=True)
-    assert ("lost when" in first) == (max(losses) > min(losses) == 0)
-    if "lost when" not in first and max(stops) > 1.3 * min(stops) + 3:
-        assert first.startswith(f"With x={stops.index(max(stops)) + 1}") and f"{max(stops)}.0 s" in first
+    assert ("loses acknowledged" in comparison.answer) == (max(losses) > min(losses) == 0)
+    if "loses acknowledged" not in comparison.answer and max(stops) > 1.3 * min(stops) + 3:
+        worst = stops.index(max(stops))
+        assert comparison.answer.startswith(f"x={worst + 1} stops")
+        assert comparison.differences[0].texts[worst] == f"writes stop for {max(stops)} s"
     if not any(losses) and max(stops) - min(stops) < 2:
-        assert "did not clearly differ" in first
+        assert comparison.answer.startswith("no difference")
+
+
+@examples(200)
+@given(*[st.lists(st.integers(0, 60), min_size=3, max_size=3)] * 2)
+def test_ranges_that_overlap_are_no_difference(first, second):
+    comparison = compare(3, killed=[[*map(struck, first)], [*map(struck, second)]])
+    for difference in comparison.differences:
+        lower, higher = (first, second) if difference.change == "worse" else (second, first)
+        assert max(lower) < min(higher)

@@ -115,8 +115,8 @@ def test_the_ranking_of_outages_follows_their_bounds(sweep, runs, change):
 def test_the_summary_of_a_nemesis_names_the_loss_but_no_times(sweep):
     answer = summarize_study(sweep(a=[run(5), run()], b=[run(0, 9)] * 2))[-1]
     assert (
-        answer
-        == "With a, up to 5 acknowledged writes are lost in 1 of 2 runs under kill. With b, none is lost."
+        answer == "a loses acknowledged writes under kill: "
+        "0 to 5 writes lost in 1 of 2 runs with a and nothing lost with b."
     )
 
 

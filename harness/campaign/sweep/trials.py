@@ -1,0 +1,180 @@
+"""Decides which effects differ between the rows of a study, for each failure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from ...api.impact import END_TO_END
+from ...api.standard_failures import NO_FAULT, StandardFailure
+from .cells import Cell
+from .effects import STALE_READS, Effect, Harm, is_measured, list_effects
+from .failures import is_single
+from .matrix import NO_FAULTS, SCHEDULE, Matrix
+from .phrases import describe_faults
+
+MARGINS: Mapping[Harm, tuple[float, float]] = {
+    Harm.LOSS: (2, 10),
+    Harm.ANOMALY: (2, 10),
+    Harm.STOP: (1.2, 2),
+    Harm.FAILED: (1.5, 5),
+    Harm.LATENCY: (1.1, 0.5),
+    Harm.MEASURE: (2, 5),
+}
+"""The factor, and the amount in the effect's unit, by which the least of one row must exceed the most of
+another. Without a margin, the ranges of three runs each would be apart by chance one time in ten.
+"""
+END_TO_END_MARGIN = (1.5, 0.5)
+"""The time from an input to its result varies more, since it includes the wait for a consumer's turn."""
+OWN_CRASHES = StandardFailure(
+    name="clients' own crashes", when="when the clients crash at random", is_timed=False
+)
+
+
+@dataclass(eq=False)
+class Trial:
+    """The cells of all configurations under one failure, schedule or nemesis."""
+
+    failure: StandardFailure
+    cells: Sequence[Cell]
+    is_search: bool = False
+    """True if each seed has other faults, so that a single run with an anomaly is a result."""
+    needed_runs: int = 0
+    """How many runs each row needs for a difference to count."""
+
+    @property
+    def is_calm(self) -> bool:
+        return self.cells[0].nemesis in (NO_FAULTS, NO_FAULT.name)
+
+    @property
+    def is_single(self) -> bool:
+        return is_single(self.failure)
+
+    @cached_property
+    def effects(self) -> Mapping[str, Sequence[Effect]]:
+        """Those of each row that was run."""
+        kind = {"is_timed": self.failure.is_timed, "is_calm": self.is_calm}
+        return {cell.row: list_effects(cell, **kind) for cell in self.cells if cell.runs}
+
+    @cached_property
+    def contrasts(self) -> list[Contrast]:
+        return list(_list_contrasts(self))
+
+    @property
+    def differs(self) -> bool:
+        return len(self.effects) > 1 and any(each.gap or each.is_unclear for each in self.contrasts)
+
+    @property
+    def lacks_repeats(self) -> bool:
+        return self.differs and any(cell.runs < self.needed_runs for cell in self.cells)
+
+
+@dataclass(eq=False)
+class Contrast:
+    """One kind of effect in one trial. A row that did not have it has None."""
+
+    trial: Trial
+    by_row: Mapping[str, Effect | None]
+
+    @cached_property
+    def worst_row(self) -> str:
+        def measure(row: str) -> tuple[float, float]:
+            effect = self.by_row[row]
+            return (effect.low, effect.high) if effect else (-1, -1)
+
+        return max(self.by_row, key=measure)
+
+    @cached_property
+    def worst(self) -> Effect:
+        effect = self.by_row[self.worst_row]
+        assert effect is not None
+        return effect
+
+    @property
+    def is_shared(self) -> bool:
+        return len(self.by_row) > 1 and None not in self.by_row.values()
+
+    @cached_property
+    def gap(self) -> float:
+        """By how much the range of the worst row lies above that of the best one, or 0."""
+        worst = self.worst
+
+        # With nothing to compare it with, a harmful effect counts in full.
+        if len(self.trial.cells) == 1:
+            is_slight = worst.harm is Harm.FAILED and worst.high < MARGINS[Harm.FAILED][1]
+            return 0 if is_slight or worst.harm >= Harm.LATENCY else worst.high
+        if len(self.by_row) == 1:
+            return worst.high if worst.harm <= Harm.ANOMALY else 0
+
+        if worst.kind == (Harm.STOP, "output") and self._may_lack_inputs():
+            return 0
+        if not self.is_shared:
+            # An event that only some rows had is a fact, however small. A measure may just be missing.
+            least = worst.high if self.trial.is_search else worst.low
+            is_slight = worst.harm is Harm.STOP and least < MARGINS[Harm.STOP][1]
+            return 0 if is_slight or worst.harm is Harm.MEASURE else least
+
+        # All rows had the effect. Stops that all lasted until the fault ended show only the fault's length.
+        if all(effect and effect.is_endless for effect in self.by_row.values()):
+            return 0
+        least = min(effect.high for effect in self.by_row.values() if effect)
+        factor, amount = END_TO_END_MARGIN if worst.subject == END_TO_END else MARGINS[worst.harm]
+        return worst.low - least if worst.low > max(factor * least, least + amount) else 0
+
+    @property
+    def is_unclear(self) -> bool:
+        """True for a loss or an anomaly in only some runs of a row, and in no run of another.
+
+        The ranges touch, so it is no difference. To call it the same would hide a loss.
+        """
+        return self.worst.harm <= Harm.ANOMALY and not self.gap and None in self.by_row.values()
+
+    def _may_lack_inputs(self) -> bool:
+        """Return True if a stop of writes can explain a row's shorter stop of the output.
+
+        No input arrives while writes stop, so it is chance whether one waits for its result then.
+        """
+
+        def get_ceiling(row: str) -> float:
+            kinds = ((Harm.STOP, "writes"), (Harm.STOP, "output"))
+            return sum(effect.high for effect in self.trial.effects[row] if effect.kind in kinds)
+
+        return self.worst.low <= min(map(get_ceiling, self.by_row)) + MARGINS[Harm.STOP][1]
+
+
+def list_trials(matrix: Matrix, cells: Sequence[Cell], calm: StandardFailure | None = None) -> list[Trial]:
+    """Group the cells by their failure or nemesis. `calm` describes the runs without a nemesis."""
+    planned = {failure.name: failure for failure in next(iter((matrix.failures or {}).values()), ())}
+    if matrix.named_failure:
+        planned[SCHEDULE] = matrix.named_failure
+    trials = []
+    for column in dict.fromkeys(cell.nemesis for cell in cells):
+        own = [cell for cell in cells if cell.nemesis == column]
+        if column in planned:
+            trials.append(Trial(planned[column], own, needed_runs=matrix.repeats or 0))
+            continue
+        name = {NO_FAULTS: "no nemesis", SCHEDULE: SCHEDULE}.get(column, f"nemesis {column}")
+        drawn = StandardFailure(
+            name=name, when=describe_faults(column), is_timed=column in (NO_FAULTS, SCHEDULE)
+        )
+        trials.append(Trial(calm if calm and column == NO_FAULTS else drawn, own, is_search=True))
+    return trials
+
+
+def _list_contrasts(trial: Trial) -> Iterator[Contrast]:
+    by_kind: dict[tuple[Harm, str], dict[str, Effect]] = {}
+    for row, effects in trial.effects.items():
+        for effect in effects:
+            by_kind.setdefault(effect.kind, {})[row] = effect
+
+    # The effects of a row with a loss or with stale reads leave out its other anomalies.
+    losing, stale = by_kind.get((Harm.LOSS, ""), {}), by_kind.get((Harm.ANOMALY, STALE_READS), {})
+    for (harm, subject), by_row in by_kind.items():
+        # A row whose runs decided nothing must not pass for the better one.
+        rows = [cell.row for cell in trial.cells if cell.row in by_row or is_measured(cell, harm, subject)]
+        if harm is Harm.ANOMALY:
+            rows = [row for row in rows if row in by_row or not (row in losing or row in stale)]
+        # An anomaly that only a row with less harm shows is then no difference.
+        if len(rows) > 1 or harm is not Harm.ANOMALY or not (losing or stale) or len(trial.cells) == 1:
+            yield Contrast(trial, {row: by_row.get(row) for row in rows})
