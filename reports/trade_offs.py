@@ -14,7 +14,6 @@ from ..harness.campaign.sweep.figures import (
     WRITE_OUTAGE,
     Figure,
     choose_columns,
-    summarize_impacts,
 )
 from ..harness.campaign.sweep.phrases import describe_faults, join_words
 from .advice import replace_control_characters
@@ -35,10 +34,6 @@ class Entry(NamedTuple):
     runs: int
     figures: dict[str, Figure]
     impact: Impact | None
-
-    @classmethod
-    def of_run(cls, label: str, impact: Impact | None) -> Entry:
-        return cls(label, 1, summarize_impacts([impact] if impact else []), impact)
 
 
 def list_entries(cells: Sequence[Cell]) -> list[Entry]:

@@ -206,7 +206,8 @@ def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
 
 def _list_stops(impact: Impact) -> Iterator[tuple[str, Figure]]:
     """Yield the stops during faults, or those of the whole run if it has no fault."""
-    whole = FaultSpan(impact.start_s, impact.end_s, "", writes=impact.writes, reads=impact.reads)
+    get = impact.outages.get
+    whole = FaultSpan(impact.start_s, impact.end_s, "", get("writes"), get("reads"), get("output"))
     for subject, name in STOPS.items():
         figures = [
             _measure_stop(outage.downtime, span)

@@ -224,14 +224,17 @@ def test_columns_of_zeros_become_a_note_unless_they_were_chosen(sweep):
 
 def test_sum_of_the_outages_gets_no_column():
     impact = msgspec.structs.replace(run().impact, writes=Outage(unobserved_s=1.1, longest_at_most_s=1.1))
-    assert build_tables([Entry.of_run("a", impact)])[0][0] == ["configuration", "send latency"]
+    assert build_tables([Entry("a", 1, summarize_impacts([impact]), impact)])[0][0] == [
+        "configuration",
+        "send latency",
+    ]
 
 
 @pytest.mark.parametrize(("during_ms", "is_shown"), [(1.5, False), (600, True)])
 def test_slowness_during_a_fault_gets_a_column(during_ms, is_shown):
     slow = Latency(operation="send", median_ms=during_ms, p99_ms=900, samples=9)
     impact = msgspec.structs.replace(run().impact, faults=(FaultSpan(3, 9, "slow", latencies=(slow,)),))
-    [[headings, _]] = build_tables([Entry.of_run("a", impact)])
+    [[headings, _]] = build_tables([Entry("a", 1, summarize_impacts([impact]), impact)])
     assert headings[2:] == ["send latency in faults"] * is_shown
 
 
