@@ -9,7 +9,7 @@ PROFILE ?= large
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
-	check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies studies-real failures-real screenshots site release clean
+	compare-release check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies studies-real failures-real screenshots site release clean
 
 # Create .venv with an editable installation and the development tools.
 install: $(VENV)/installed $(VENV)/used
@@ -195,6 +195,11 @@ bursts-servers: $(VENV)/installed
 # Test job queues, a lock library and embedded stores through their drivers (about 30 minutes).
 libraries: $(VENV)/installed
 	$(BIN)/python benchmarks/libraries.py
+
+# List the tests whose outcome has changed since the last release, or since RELEASE=0.13. The release is built
+# from its commit, and its results are kept in chaos-runs/releases.
+compare-release: $(VENV)/installed
+	$(BIN)/python benchmarks/releases/compare.py $(if $(RELEASE),--release $(RELEASE))
 
 # Test correct systems beside two busy loops, and list the runs that report a failure (about an hour).
 false-alarms: $(VENV)/installed
