@@ -34,7 +34,7 @@ from .settings import PROFILES, REAL_DEFAULTS, SETTINGS
 from .situations import REACHED_BY, REACHED_WITH, SITUATIONS, count_situations
 from .standard_failures import choose_workload, list_failures, list_sites
 from .steps import STEPS
-from .validation import sum_datacenter_replicas, validate_settings
+from .validation import NEED_LWW, sum_datacenter_replicas, validate_settings
 from .view import QuorumView
 from .violation_detection import make_violation_finder
 
@@ -86,6 +86,8 @@ class QuorumSystem(System):
     def get_dependent_defaults(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         total = sum_datacenter_replicas(str(given.get("replication.datacenters", "")))
         real = {**REAL_DEFAULTS, **REAL_TIMING} if has_real_defaults(given) else {}
+        if given.get("conflict", "lww") != "lww":  # The run would be rejected for a setting that nobody gave.
+            real = {name: value for name, value in real.items() if name not in NEED_LWW}
         return {**real, "replication.factor": total} if total else real
 
     def list_standard_failures(

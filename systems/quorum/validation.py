@@ -11,7 +11,7 @@ from ...harness.api.topology import Topology
 from .replication import Replication, parse_datacenters, parse_locations
 from .settings import LEVELS, MAX_WEIGHT, get_quorum_size, parse_node_weights
 
-_NEED_LWW = {
+NEED_LWW = {
     "replication.datacenters": "",
     "replication.raised.factor": 0,
     "ring.locations": "",
@@ -66,7 +66,7 @@ def sum_datacenter_replicas(text: str) -> int:
 
 
 def _validate_replication(topology: Topology, config: Mapping[str, Any]) -> None:
-    for name, default in _NEED_LWW.items():
+    for name, default in NEED_LWW.items():
         if config[name] != default and config["conflict"] != "lww":
             raise UserError(f"{name}={config[name]} needs conflict=lww: pass --set conflict=lww")
     text = str(config["ring.locations"])

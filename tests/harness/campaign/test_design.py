@@ -136,14 +136,11 @@ def measure_impact(name, workload, settings, root):
 
 @pytest.mark.long
 def test_a_killed_producer_stops_the_output_only_until_its_transaction_times_out(tmp_path):
-    """To the timeout, add 0.7 s of hanging before the kill, and the cleanup.
-
-    The figure of a study also includes the brief stops that follow while the failure lasts.
-    """
+    """To the timeout, add 0.7 s of hanging before the kill, and the cleanup."""
     timeouts = {"transaction.timeout.ms": 6_000, CLEANUP_INTERVAL: 1_000}
     impact = measure_impact("producer killed", "eos", timeouts, tmp_path)
     assert 6 <= impact.faults[0].output.longest_s <= 7.7
-    assert 6 <= summarize_impacts([impact])["output stopped"].median <= 9.7
+    assert 6 <= summarize_impacts([impact])["output stopped"].median <= 8
 
 
 @pytest.mark.long

@@ -90,16 +90,13 @@ def plan_study(system, setting, rng):
             return matrix
         except UserError as error:
             errors.append(str(error))
-    # The setting needs another one. The error must name it, so that the user can go on.
-    assert all(setting.name in error for error in errors), errors
-    return None
+    pytest.fail(f"no value of {setting.name} is accepted: {errors}")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("system", "setting"), CASES)
 def test_a_study_of_the_setting_is_consistent(system, setting, tmp_path):
-    if (matrix := plan_study(system, setting, random.Random(setting.name))) is None:
-        return
+    matrix = plan_study(system, setting, random.Random(setting.name))
     done = invoke("study", create_sweep_directory(tmp_path, matrix), "--jobs", 1, "--json")
     assert done.exit_code == 0, done.output
     result = json.loads(done.stdout)

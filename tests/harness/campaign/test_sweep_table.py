@@ -8,10 +8,16 @@ from pyarrow import parquet
 
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.campaign.decision import Requirements, decide
+from chaos_harness.harness.campaign.executors import LOCAL, create_executor
 from chaos_harness.harness.campaign.runs import Finding, RunLine
 from chaos_harness.harness.campaign.sweep.cells import summarize_cells
-from chaos_harness.harness.campaign.sweep.folder import RunDirectoryPruner
-from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row, RunCoordinates
+from chaos_harness.harness.campaign.sweep.folder import RunDirectoryPruner, create_sweep_directory, run_sweep
+from chaos_harness.harness.campaign.sweep.matrix import (
+    Matrix,
+    Row,
+    RunCoordinates,
+    build_sweep_matrix_from_dict,
+)
 from chaos_harness.harness.campaign.sweep.table import Table
 
 
@@ -75,6 +81,26 @@ def test_mixed_releases_are_named(tmp_path):
     del old["chaos_version"], old["unproven"]
     (tmp_path / "runs.jsonl").write_text(f"{json.dumps(old)}\n{json.dumps(new)}\n")
     assert "1 run of 0.10 or earlier" in Table(tmp_path).describe_releases()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("version", "start_ms"), [("0.13.20270103.0", 0), (None, 12_000)])
+def test_a_resumed_sweep_keeps_the_defaults_of_its_release(tmp_path, version, start_ms):
+    keys = {"system": "quorum", "workload": "set", "rate": 2, "time-limit": 1, "seeds": 2}
+    matrix = build_sweep_matrix_from_dict(
+        {**keys, "nemeses": ["none"], "set": "defaults=real", "vary": "r=2"}
+    )
+    folder = create_sweep_directory(tmp_path, matrix)
+    table = Table(folder)
+    table.add(RunCoordinates("r=2", "none", 1), failing_run())
+    [row] = table.read_rows()
+    (folder / "runs.jsonl").write_text(
+        json.dumps(row | {"chaos_version": version or row["chaos_version"]}) + "\n"
+    )
+
+    run_sweep(folder, create_executor(LOCAL, 1), lambda *_: None, keeps_first=True)
+    [stored] = {path.resolve() for path in folder.glob("runs/*/spec.json")}
+    assert json.loads(stored.read_text())["config"]["sim.node.start.ms"] == start_ms
 
 
 @pytest.mark.parametrize(
