@@ -5,8 +5,8 @@
 There are three kinds of tests: the commands of that release's docs/reference/hazards.md, which find
 anomalies, and the safe tests and the written schedules of `tests.toml`. The first two get a drawn addition,
 such as `--set defaults=real`. If the exit codes differ, both versions run further seeds, because a seed may
-draw new faults. A test has changed if the first three seeds differ in the same way, or if an exit code is more
-frequent in one version by three of five seeds.
+draw new faults. A test has changed if the first three seeds differ in the same way, or if an exit code is
+more frequent in one version by three of five seeds.
 
 The exit code is 1 for a change that `tests.toml` does not list as a correction. The release is built from its
 commit in the changelog. It and all results are kept, so that only a changed tree runs again.
