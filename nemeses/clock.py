@@ -8,6 +8,9 @@ import random
 from collections.abc import Mapping
 from typing import Any
 
+from msgspec.structs import replace
+
+from ..harness.api.config.timestamps import CLIENT_TIMESTAMPS
 from ..harness.api.durations import Range
 from ..harness.api.nemesis import Nemesis
 from ..harness.api.permitted_anomalies import Strain
@@ -30,7 +33,10 @@ class ClockSkew(Nemesis):
     ) -> Schedule:
         aim = Aim(topology, rng, config, time_limit_ms)
         return schedule_episodes(
-            time_limit_ms, rng, lambda: [_draw_clock_skew_fault(aim)], quiet_ms=Range(1_000, 4_000)
+            time_limit_ms,
+            rng,
+            lambda: [_add_writers(_draw_clock_skew_fault(aim), aim, config)],
+            quiet_ms=Range(1_000, 4_000),
         )
 
 
@@ -46,9 +52,19 @@ class ClockScatter(Nemesis):
         return schedule_episodes(
             time_limit_ms,
             rng,
-            lambda: [_draw_scatter(aim)],
+            lambda: [_add_writers(_draw_scatter(aim), aim, config)],
             quiet_ms=Range(500, 2_000),
         )
+
+
+def _add_writers(fault: Fault, aim: Aim, config: Mapping[str, Any]) -> Fault:
+    """Extend the fault to clients if they stamp the writes, whose order no node's clock then changes."""
+    if not (CLIENT_TIMESTAMPS.read(config) and aim.has_clients):
+        return fault
+    # A node coordinates the writes of many clients, so a single client would expose much less.
+    clients = aim.topology.clients
+    skewed = sorted(aim.rng.sample(clients, max(1, len(clients) // 2)))
+    return replace(fault, selector="+".join((str(fault.selector), *skewed)))
 
 
 def _draw_scatter(aim: Aim) -> Fault:

@@ -80,6 +80,10 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     """The cases in which a user who gives this setting is warned that it has no effect."""
     unit_ms: int = 0
     """The unit of a time whose name does not end in it, so that it accepts a duration such as `5s` too."""
+    client: Callable[[Usage], str] | None = None
+    """For a client's setting: returns the client whose rules it follows in a run, which a study names. An
+    empty name stands for the user's own client.
+    """
     is_protocol: bool = False
     """True if it selects a protocol. A run with another one than the modelled product's offers that too."""
 

@@ -12,11 +12,15 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ...harness.api import client_clock
 from ...harness.api.capabilities import Concurrent, DefiniteFailure, Indeterminate, Read
 from ...harness.api.cluster import Cluster
+from ...harness.api.config.timestamps import CLIENT_TIMESTAMPS
 from .replication import Replication
 from .ring import hash_to_ring_position
 from .settings import REQUESTS_PER_NODE
+
+_MICROSECOND_NS = 1_000
 
 
 class StoreError(Indeterminate):
@@ -98,6 +102,16 @@ class StoreClient:
         self._skips_refused = bool(self._per_node and config.get("client.skip.refused"))
         self._connection: Connection | None = None
         self._timeout_s = int(config["client.timeout.ms"]) / 1000
+        self._stamps_writes = bool(CLIENT_TIMESTAMPS.read(config))
+        self._last_stamp_ns = 0
+
+    async def change(self, *words: str) -> Any:
+        """Like `call`, for a command that writes."""
+        if not self._stamps_writes:
+            return await self.call(*words)
+        # As in Cassandra's drivers, a client's timestamps increase even if its clock is set back.
+        self._last_stamp_ns = max(client_clock.time_ns(), self._last_stamp_ns + _MICROSECOND_NS)
+        return await self.call("QUSING", str(self._last_stamp_ns), *words)
 
     async def call(self, *words: str) -> Any:
         """Send a command to the current node, connecting first if necessary, and return its response.
@@ -175,19 +189,19 @@ class StoreKeyValue(StoreClient):
         return Read(None if value is None else json.loads(value), version)
 
     async def put(self, key: str, value: Any) -> Any:
-        return await self.call("QPUT", key, json.dumps(value))
+        return await self.change("QPUT", key, json.dumps(value))
 
     async def delete(self, key: str) -> None:
-        await self.call("QDEL", key)
+        await self.change("QDEL", key)
 
     async def compare_and_set(self, key: str, old: Any, new: Any) -> bool:
         condition = ("ABSENT",) if old is None else ("EXPECT", json.dumps(old))
-        return await self.call("QCAS", key, json.dumps(new), *condition) is not None
+        return await self.change("QCAS", key, json.dumps(new), *condition) is not None
 
 
 class StoreCounters(StoreClient):
     async def add(self, key: str, delta: int) -> None:
-        await self.call("INCRBY", key, str(delta))
+        await self.change("INCRBY", key, str(delta))
 
     async def value(self, key: str) -> int:
         return int(await self.call("QCOUNT", key))
@@ -195,10 +209,10 @@ class StoreCounters(StoreClient):
 
 class StoreSets(StoreClient):
     async def add(self, key: str, element: str) -> None:
-        await self.call("SADD", key, element)
+        await self.change("SADD", key, element)
 
     async def remove(self, key: str, element: str) -> None:
-        if not await self.call("SREM", key, element):
+        if not await self.change("SREM", key, element):
             raise DefiniteFailure(f"{element} is no member")
 
     async def members(self, key: str) -> list[str]:
@@ -211,13 +225,13 @@ class StoreSiblings(StoreClient):
 
     async def put(self, key: str, value: Any, context: bytes | None) -> Concurrent | None:
         passed = "" if context is None else context.decode()
-        return _parse_siblings(await self.call("QPUTSIBLING", key, passed, json.dumps(value)))
+        return _parse_siblings(await self.change("QPUTSIBLING", key, passed, json.dumps(value)))
 
 
 class StoreRows(StoreClient):
     async def write(self, key: str, columns: Mapping[str, Any]) -> None:
         flat = [part for name, value in columns.items() for part in (name, json.dumps(value))]
-        await self.call("QSETROW", key, *flat)
+        await self.change("QSETROW", key, *flat)
 
     async def read(self, key: str) -> Mapping[str, Any] | None:
         answer = await self.call("QROW", key)

@@ -52,6 +52,8 @@ T = TypeVar("T")
 
 CLIENT: ContextVar[str] = ContextVar("client", default="")
 """The host of the client whose request is being handled. It is only used to label events."""
+CLIENT_TIME_NS: ContextVar[int | None] = ContextVar("client_time_ns", default=None)
+"""The timestamp that the client has sent with the request, if any."""
 
 
 class Coordinator:
@@ -461,17 +463,24 @@ class Coordinator:
         return oldest is None or self._env.wall_clock.time_ns() - oldest.since <= self._window_ms * 1_000_000
 
     def _generate_write_timestamp(self) -> tuple[int, str]:
-        """Return a wall-clock timestamp that never decreases on this node, and a tie-breaker that is
-        unique to the write.
+        """Return the client's timestamp, or else one that never decreases on this node, and a tie-breaker
+        that is unique to the write.
         """
-        now = self._env.wall_clock.time_ns()
-        if self._resolution_ns:
-            now -= now % self._resolution_ns
-        if "coordinator-clock-backwards" not in self._env.bugs:
+        self._writes += 1
+        tie = f"{self._env.name}-{self._nonce:012x}-{self._writes:08}"
+        is_monotonic = "coordinator-clock-backwards" not in self._env.bugs
+        if is_monotonic and (given_ns := CLIENT_TIME_NS.get()) is not None:
+            # The suffix keeps `writer_stamp` from holding this node to the order of its clients' clocks.
+            return self._round_timestamp(given_ns), f"{tie}-client"
+
+        now = self._round_timestamp(self._env.wall_clock.time_ns())
+        if is_monotonic:
             now = max(now, self._last_ns if self._resolution_ns else self._last_ns + 1)
         self._last_ns = now
-        self._writes += 1
-        return now, f"{self._env.name}-{self._nonce:012x}-{self._writes:08}"
+        return now, tie
+
+    def _round_timestamp(self, time_ns: int) -> int:
+        return time_ns - time_ns % self._resolution_ns if self._resolution_ns else time_ns
 
     def _make_replica_write_request(
         self, message: Callable[[str], Store], purpose: str = "write"

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...harness.api.anomalies import Cause
+from ...harness.api.config.timestamps import CLIENT_TIMESTAMPS
 from ...harness.api.permitted_anomalies import Cost, Strain
 from .guarantee import quorums_overlap
 from .replication import Replication
@@ -71,7 +72,10 @@ def _list_lww_anomalies(config: Mapping[str, Any], strain: Strain) -> Iterator[C
     causality.
     """
     skew = ", which were skewed" if strain.clocks_moved else ""
-    note = f"lww orders writes by the nodes' clocks{skew}; in Cassandra, lightweight transactions replace abd"
+    whose = "clients'" if CLIENT_TIMESTAMPS.read(config) else "nodes'"
+    note = (
+        f"lww orders writes by the {whose} clocks{skew}; in Cassandra, lightweight transactions replace abd"
+    )
     if strain.clocks_moved:
         yield Cost("conflict", "lww", "abd", (Cause.CLOCK,), note=note)
     if config["read.repair"] in ("none", "async"):

@@ -7,8 +7,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from msgspec.structs import replace
+
 from ...harness.api.config.real_defaults import DEFAULTS
 from ...harness.api.config.timer_phases import TIMER_PHASE
+from ...harness.api.config.timestamps import CLIENT_TIMESTAMPS
 from ...harness.api.settings import Ignored, Scope, Setting, Value, ignored_unless
 
 store = Scope("store")
@@ -45,7 +48,7 @@ HINT_INTERVAL = store(
     "that is up, and the next sends them. 0 sends them at once",
     minimum=0,
 )
-SETTINGS: tuple[Setting, ...] = (
+_SETTINGS = (
     DEFAULTS,
     TIMER_PHASE,
     store("replication.factor", 3, "N: number of replicas of each key", minimum=1),
@@ -122,6 +125,7 @@ SETTINGS: tuple[Setting, ...] = (
         choices=("none", "async", "blocking", "contacted"),
         ignored=_NOT_RAFT,
     ),
+    CLIENT_TIMESTAMPS,
     store("lww.resolution.ms", 0.0, "Resolution of write timestamps; 0 means nanoseconds", minimum=0),
     store(
         "lww.tie",
@@ -280,6 +284,11 @@ SETTINGS: tuple[Setting, ...] = (
         minimum=0.1,
     ),
 )
+_CLIENT = "the bundled client, which unlike Cassandra's drivers never retries a request"
+SETTINGS: tuple[Setting, ...] = tuple(
+    replace(setting, client=lambda _: _CLIENT) if setting.name.startswith("client.") else setting
+    for setting in _SETTINGS
+)
 
 PROFILES: Mapping[str, Mapping[str, Value]] = {
     "eventual": {"conflict": "lww", "read.quorum": "ONE", "write.quorum": "ONE", "read.repair": "async"},
@@ -331,6 +340,8 @@ REAL_DEFAULTS: Mapping[str, Value] = {
     # `HintsService.startDispatch` and `HintsDispatchTrigger`.
     "hinted.handoff.interval.ms": 10_000,
     TIMER_PHASE.name: True,
+    # The Java and Python drivers send a timestamp, which `QueryOptions.getTimestamp` prefers.
+    CLIENT_TIMESTAMPS.name: True,
 }
 """The values of `defaults=real`: Cassandra's rules, and also its times."""
 

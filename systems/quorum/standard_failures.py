@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from ...harness.api.config.timestamps import CLIENT_TIMESTAMPS
 from ...harness.api.schedule import Fault, Schedule
 from ...harness.api.standard_failures import START_MS, StandardFailure, make_failure, name_count, outlast
 from ...harness.api.topology import Topology
@@ -74,14 +75,18 @@ def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[Sta
         start_ms=START_MS + get_flush_period_ms(config),
         workload=COUNTING_WORKLOAD,
     )
-    yield make_failure(
-        "clock skewed",
-        f"when a node's clock is {SKEW_MS // 1000} s behind",
-        "clock",
-        nodes[0],
-        outlast(),
-        params={"mode": "jump", "offset_ms": -SKEW_MS},
-    )
+    yield _skew_clock(topology, config)
+
+
+def _skew_clock(topology: Topology, config: Mapping[str, Any]) -> StandardFailure:
+    """Return the failure of a clock that stamps writes. No other clock changes their order."""
+    if CLIENT_TIMESTAMPS.read(config):
+        whose, selector = "client", topology.clients[0]
+    else:
+        whose, selector = "node", topology.data_nodes[0].name
+    when = f"when a {whose}'s clock is {SKEW_MS // 1000} s behind"
+    params = {"mode": "jump", "offset_ms": -SKEW_MS}
+    return make_failure("clock skewed", when, "clock", selector, outlast(), params=params)
 
 
 def _list_sequences(nodes: Sequence[str], down_ms: int) -> Iterator[StandardFailure]:

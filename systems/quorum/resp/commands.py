@@ -28,7 +28,7 @@ import msgspec
 
 from ....harness.api.node import NodeEnvironment
 from ..consensus.service import Consensus
-from ..coordinator import Coordinator
+from ..coordinator import CLIENT_TIME_NS, Coordinator
 from ..errors import Timeout, Unavailable
 from ..membership.service import Membership
 from ..messages import Read, State, Update
@@ -43,6 +43,8 @@ from .protocol import Error, Simple
 Handler = Callable[[list[bytes]], Awaitable[Any]]
 VERSION = "7.0.0"
 """The Redis version reported to clients, some of which check it."""
+_MAX_TIME_DIGITS = 19
+"""Of a timestamp, which must fit 64 bits. Python rejects a much longer number with an exception."""
 
 
 class Session:
@@ -117,6 +119,8 @@ class Commands:
                 return self._run_connection_command(
                     session, name, [w.decode(errors="replace") for w in arguments]
                 )
+            if name == "QUSING":
+                return await self._run_with_timestamp(session, arguments)
             known = self._table.get(name)
             if known is None:
                 shown = words[0].decode(errors="replace")[:128]
@@ -131,6 +135,18 @@ class Commands:
             return Error("WRONGTYPE Operation against a key holding the wrong kind of value")
         except UnicodeDecodeError:
             return Error("ERR keys and values of this store are UTF-8")
+
+    async def _run_with_timestamp(self, session: Session, words: list[bytes]) -> Any:
+        """Execute a command whose writes get the client's timestamp, like CQL's `USING TIMESTAMP`."""
+        if len(words) < 2 or words[1].upper() == b"QUSING":
+            raise Error("ERR wrong number of arguments for 'qusing' command")
+        if not (words[0].isdigit() and len(words[0]) <= _MAX_TIME_DIGITS and int(words[0]) < 2**63):
+            raise Error("ERR the timestamp must be a Unix time in nanoseconds")
+        token = CLIENT_TIME_NS.set(int(words[0]))
+        try:
+            return await self.run(session, words[1:])
+        finally:
+            CLIENT_TIME_NS.reset(token)
 
     def _run_connection_command(self, session: Session, name: str, words: list[str]) -> Any:
         match name, [w.upper() for w in words]:

@@ -12,7 +12,7 @@ import msgspec
 class Lww(msgspec.Struct, frozen=True, tag="lww"):
     """A last-write-wins register value.
 
-    `timestamp` is the coordinator's wall clock in nanoseconds, and `tie` is unique to the write. Together
+    `timestamp` is the writer's wall clock in nanoseconds, and `tie` is unique to the write. Together
     they order all writes, but not necessarily in real-time order.
     """
 
