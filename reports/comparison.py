@@ -72,6 +72,7 @@ def list_lines(comparison: Comparison, headline: str = "") -> Iterator[Line]:
     yield from (Line("unknown", doubt) for doubt in comparison.doubts)
     yield from (Line("anomaly", f"{name}: {meaning}") for name, meaning in comparison.meanings.items())
     yield from (Line("note", note) for note in comparison.notes if note[1:-1] not in headline)
+    yield from (Line("client", sentence) for sentence in comparison.clients)
     for hazard in comparison.hazards:
         yield Line("not shown", hazard.describe())
         if hazard.command:

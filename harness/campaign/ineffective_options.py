@@ -16,7 +16,7 @@ from ..api.text.other_names import suggest_name
 from ..api.text.product_settings import translate_settings
 from ..run.planning import fault_frequency, harness_settings
 from ..run.planning.nemesis_selection import parse_nemesis_names
-from ..run.planning.plan import resolve_plan
+from ..run.planning.plan import Plan, resolve_plan
 from .definition import ISOLATION, TestDefinition
 
 BRIEF_MS = 100
@@ -70,18 +70,21 @@ def describe_ignored_settings(spec: Spec) -> dict[str, str]:
     except UserError:
         return {}
 
-    config = plan.spec.config
-    usage = Usage(
-        config=config,
-        workload=spec.workload,
-        capabilities=plan.workload.get_required_capabilities(config),
-        has_driver=plan.driver is not None,
-    )
+    config, usage = plan.spec.config, describe_usage(plan)
     warnings = {}
     for name in filter(conditional.__contains__, plan.spec.settings):
         if reason := next((case.reason for case in conditional[name].ignored if case.applies(usage)), ""):
             warnings[name] = f"{name}={format_setting_value(config[name])} is ignored {reason}"
     return warnings
+
+
+def describe_usage(plan: Plan) -> Usage:
+    return Usage(
+        config=plan.spec.config,
+        workload=plan.spec.workload,
+        capabilities=plan.workload.get_required_capabilities(plan.spec.config),
+        has_driver=plan.driver is not None,
+    )
 
 
 def describe_unused_settings(name: str, driver: str = "") -> Iterator[str]:

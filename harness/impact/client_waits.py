@@ -18,7 +18,8 @@ from ..api.impact import FaultSpan, Impact, Measure
 from ..api.topology import CLIENT_HOST_PREFIX
 from .spans import SECOND
 
-WAITING_PRODUCER = "stall of a Java producer that waits for each send"
+WAITS_FOR_SENDS = "a Java producer that waits for each send"
+WAITING_PRODUCER = f"stall of {WAITS_FOR_SENDS}"
 MARGIN_S = 5.0
 """A send that outlasts an outage by less may only have waited for its next retry."""
 

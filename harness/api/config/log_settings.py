@@ -5,6 +5,7 @@ from __future__ import annotations
 from ..settings import Scope
 from ..text.quantities import DAY_MS
 
+JAVA_CLIENT = "Kafka's Java client"
 AWAITS_BROKER = "producer.awaits.broker.timeout"
 """The setting with which the bundled producer stays with a cut-off leader when the Java client does."""
 FINAL_PROGRESS = Scope("workload")(

@@ -13,6 +13,7 @@ import msgspec
 from ...api.bugs.hazards import UnshownHazard
 from ...api.text.formatting import format_count
 from .cells import Cell
+from .clients import describe_clients
 from .design import crashes_clients, list_studied
 from .effects import BOTH, STALE_READS, Effect, Harm, are_alike, merge_stops
 from .figures import LOST, STOPS
@@ -69,6 +70,8 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
     """The anomalies that the studied settings permit, in configurations that look safe."""
     table: tuple[tuple[str, ...], ...] = ()
     """Each failure, followed by all its effects in each configuration."""
+    clients: tuple[str, ...] = ()
+    """Sentences that name the clients whose rules the studied settings follow."""
 
 
 def compare_rows(
@@ -102,6 +105,7 @@ def compare_rows(
         meanings={name: get_meaning(name) for name in anomalies if name != STALE_READS},
         hazards=tuple(_list_hazards(trials, list_studied(matrix))),
         table=tuple((t.failure.name, *(_format_cell(t, cell) for cell in t.cells)) for t in trials),
+        clients=tuple(describe_clients(matrix)),
     )
     return msgspec.structs.replace(comparison, answer=_write_answer(comparison, trials))
 

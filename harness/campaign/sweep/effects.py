@@ -9,6 +9,7 @@ from typing import NamedTuple
 from ...api import anomalies
 from ...api.diagnosis.units import read_units
 from ...api.impact import END_TO_END
+from ...impact.client_waits import WAITING_PRODUCER, WAITS_FOR_SENDS
 from .cells import Cell
 from .figures import FAILED, IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
 from .phrases import sort_anomalies
@@ -147,6 +148,9 @@ def _list_stops(cell: Cell) -> Iterator[Effect]:
                 length = f"for {format_span(figure.low, figure.high, 's')}"
             length = "until healed" if is_endless else length
             label = f"{subject} stop{'s' * (subject == 'output')} {length}"
+            if subject == "writes" and (stall := cell.figures.get(WAITING_PRODUCER)):
+                longer = "until healed" if stall.until_healed else format_span(stall.low, stall.high, "s")
+                label += f" ({longer} for {WAITS_FOR_SENDS})"
             action = f"stops {subject} {length}"
             excess = action if is_endless else f"stops {subject} for longer"
             absence = f"{subject} do{'es' * (subject == 'output')} not stop"
@@ -181,7 +185,7 @@ def _list_slowdowns(cell: Cell) -> Iterator[Effect]:
 
 def _list_measures(cell: Cell) -> Iterator[Effect]:
     for name, figure in cell.figures.items():
-        if figure.kind in ("workload", "failover") and name != STALE_READS:
+        if figure.kind in ("workload", "failover") and name not in (STALE_READS, WAITING_PRODUCER):
             label = f"{name}: {format_span(figure.low, figure.high, figure.unit)}"
             action = f"has more {name}" if name.endswith("s") else f"has a higher {name}"
             yield Effect(Harm.MEASURE, name, figure.low, figure.high, label, "not measured", action, action)

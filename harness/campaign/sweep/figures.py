@@ -11,6 +11,7 @@ from typing import Any, Literal
 import msgspec
 
 from ...api.impact import Downtime, FaultSpan, Impact, Outage, Period
+from ...impact.client_waits import WAITING_PRODUCER
 
 LOST = "writes lost"
 WRITE_OUTAGE = "longest write outage"
@@ -196,8 +197,12 @@ def _list_figures(impact: Impact) -> Iterator[tuple[str, Figure]]:
         kind: Kind = "detail" if latency.operation.startswith("probe ") else "latency"
         yield f"{latency.operation} latency", _single(kind, "ms", latency.median_ms)
     for measure in impact.measures:
-        if measure.value is not None:
-            yield measure.name, _single("workload", measure.unit, measure.value)
+        if measure.value is None:
+            continue
+        is_endless = measure.name == WAITING_PRODUCER and all(
+            measure.value > span.end_s - span.start_s - MAX_MARGIN_S for span in impact.faults
+        )
+        yield measure.name, _single("workload", measure.unit, measure.value, until_healed=is_endless)
     for name, outage in outages.items():
         yield TOTALS[name], _measure_longest(outage, impact.faults)
     yield from _list_stops(impact)

@@ -13,7 +13,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ....harness.api.config.log_settings import AWAITS_BROKER, ISOLATION_LEVEL, TRANSACTION_TIMEOUT
+from ....harness.api.config.log_settings import (
+    AWAITS_BROKER,
+    ISOLATION_LEVEL,
+    JAVA_CLIENT,
+    TRANSACTION_TIMEOUT,
+)
 from ....harness.api.errors import UserError
 from ....harness.api.settings import Ignored, Scope, Setting, Usage, ignored_unless, ignored_with
 from ....harness.api.sites import CLIENT_RACK
@@ -72,6 +77,12 @@ def _is_idempotent(usage: Usage) -> bool:
     return bool(usage.config["enable.idempotence"]) and usage.config["acks"] == "all"
 
 
+def _name_client(usage: Usage) -> str:
+    if usage.has_driver:
+        return ""
+    return AIOKAFKA if usage.config["client"] == AIOKAFKA_PLAIN else JAVA_CLIENT
+
+
 def _never_retries(usage: Usage) -> bool:
     """Return True if an idempotent producer gives up after its first attempt."""
     config = usage.config
@@ -128,7 +139,7 @@ EXTENDS_OPERATIONS = Scope("harness")(
     True,
     "Whether `defaults=real` raises op.timeout.ms above a delivery.timeout.ms that you set, of up to an hour",
 )
-CLIENT_SETTINGS: tuple[Setting, ...] = (
+_SETTINGS = (
     producer(
         "client",
         AIOKAFKA,
@@ -374,4 +385,7 @@ CLIENT_SETTINGS: tuple[Setting, ...] = (
         choices=("rebootstrap", "none"),
         ignored=(_PLAIN, _DRIVER),
     ),
+)
+CLIENT_SETTINGS: tuple[Setting, ...] = tuple(
+    setting if setting.name == "client" else replace(setting, client=_name_client) for setting in _SETTINGS
 )

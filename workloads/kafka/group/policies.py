@@ -6,6 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
+from ....harness.api.config.log_settings import JAVA_CLIENT
 from ....harness.api.settings import Scope, Setting, Value, ignored_unless
 from ...witnesses import WITNESS_SHARE
 
@@ -98,13 +101,16 @@ SETTINGS: tuple[Setting, ...] = (
         "Use static membership (group.instance.id): "
         "a member that returns within its session timeout keeps its partitions",
     ),
-    workload(
-        "auto.commit.interval.ms",
-        1_000,
-        "Interval between offset commits under the auto-commit policies",
-        minimum=1,
-        maximum=600_000,
-        ignored=(ignored_unless("group.policy", AUTO_COMMIT, AUTO_COMMIT_ASYNC),),
+    replace(
+        workload(
+            "auto.commit.interval.ms",
+            1_000,
+            "Interval between offset commits under the auto-commit policies",
+            minimum=1,
+            maximum=600_000,
+            ignored=(ignored_unless("group.policy", AUTO_COMMIT, AUTO_COMMIT_ASYNC),),
+        ),
+        client=lambda _: JAVA_CLIENT,
     ),
     workload(
         "group.away.max.ms",
