@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -12,22 +12,30 @@ import click
 import msgspec
 from msgspec.structs import replace
 
+from ...reports.advice import Line
 from ..api.errors import UserError
+from ..campaign.definition import parse_test_options
 from ..campaign.engine import Budget
 from ..campaign.executors import LOCAL
 from ..campaign.exit_codes import INTERRUPTED, UNKNOWN, VALID
 from ..campaign.sweep import design
 from ..campaign.sweep import folder as sweeps
+from ..campaign.sweep.choice import list_unmodelled
+from ..campaign.sweep.configurations import Configuration, plan_comparison
 from ..campaign.sweep.failures import REPEATS, SEEDS
 from ..campaign.sweep.folder import FAILURES
 from ..campaign.sweep.matrix import (
     NO_FAULTS,
+    NODES,
     Matrix,
     check_size,
+    combination_rows,
     list_studies,
     load_matrix,
+    parse_varied,
     validate_matrix,
 )
+from ..files.text import read_toml
 from . import options
 from .help_sections import SectionedCommand
 from .series_options import SeriesOptions, with_series_options
@@ -37,17 +45,19 @@ from .sweep_options import add_sweep_options, build_study, reject_resume_conflic
 from .sweep_output import check_measures
 from .unused_options import print_warning
 
+STUDY_KEYS = frozenset({"question", "about", "vary", "rows", "failure", "nemeses", "nemesis", "workload"})
+FILE_OPTIONS = frozenset({"settings", NODES, "seed", "seeds", "rate"})
 SETTING = re.compile(r"[\w.-]+=([^\s?]*)")
 
 
 @click.command("study", cls=SectionedCommand, sections={"Matrix": "--vary --nemesis"})
-@click.argument("question", required=False)
+@click.argument("question", nargs=-1, metavar="[QUESTION|FILES...]")
 @add_sweep_options
 @with_series_options("study", out=sweeps.DEFAULT_ROOT, has_test=True)
 @options.add_verbose_option
 @options.add_debug_option
 def command(
-    question: str | None, given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
+    question: tuple[str, ...], given: dict[str, Any], vary: tuple[str, ...], where: str, series: SeriesOptions
 ) -> int:
     """Give each value of a setting the same failures, and print what it loses and how long service stops.
 
@@ -60,19 +70,25 @@ def command(
 
     QUESTION is the name of a bundled study or matrix, a study file, the directory of an interrupted study, or
     a question to print with the answer. Without it and without options, the bundled studies are listed.
+    FILES are the configuration files to start from, as for `chaos audit`.
 
     The exit code is 3 if a result is inconclusive, or if no run depends on a setting.
     """
-    if question is None and not (given or vary):
+    if not question and not (given or vary):
         if series.resume:
             raise UserError("--resume: name the study's directory, or repeat its options")
         _print_studies(series.as_json)
         return VALID
 
-    folder = _find_or_create_study(question or "", given, vary, series)
+    lines: list[Line] = []
+    if question[1:] or (question and _is_configuration(Path(question[0]))):
+        asked, lines = _plan_files(question, given, vary)
+        folder = _find_or_store(asked, series)
+    else:
+        folder = _find_or_create_study("".join(question), given, vary, series)
     results = _run_study(folder, where, series.jobs, series.as_json, Budget(series.budget_s))
-    is_question = bool(question) and question == results.matrix.question
-    print_study(results, as_json=series.as_json, is_question=is_question)
+    is_question = question == (results.matrix.question,)
+    print_study(results, as_json=series.as_json, is_question=is_question, sources=lines)
     check_measures(results.matrix, results.cells)
     if results.is_interrupted:
         return INTERRUPTED
@@ -135,11 +151,54 @@ def _find_or_create_study(
         asked, fields = build_study(question, given, vary)
     asked, failures = _plan(asked, fields)
 
-    (folder,) = find_sweeps_to_resume([asked], series)
-    folder = folder or sweeps.create_sweep_directory(series.out.resolve(), asked)
+    folder = _find_or_store(asked, series)
     if failures is not None:
         sweeps.store_sweep(folder / FAILURES, failures)
     return folder
+
+
+def _find_or_store(asked: Matrix, series: SeriesOptions) -> Path:
+    (folder,) = find_sweeps_to_resume([asked], series)
+    return folder or sweeps.create_sweep_directory(series.out.resolve(), asked)
+
+
+def _is_configuration(path: Path) -> bool:
+    """Return True for a file of the user's cluster or application. A study file need not end in `.toml`."""
+    if path.suffix.lower() == ".toml" or not os.access(path, os.F_OK) or path.is_dir():
+        return False
+    try:
+        return STUDY_KEYS.isdisjoint(read_toml(path))
+    except UserError:
+        return True
+
+
+def _plan_files(
+    paths: Sequence[str], given: Mapping[str, Any], vary: Sequence[str]
+) -> tuple[Matrix, list[Line]]:
+    """Return the study that starts from the user's files, and the lines that say how they were read."""
+    from .study_files import read_study_files
+
+    if missing := [path for path in paths if not os.access(path, os.F_OK)]:
+        raise UserError(f"{missing[0]}: no such file. A question needs quotes, and a setting --vary or --set")
+    fields = {key: parse_test_options({key: value}, Matrix) for key, value in given.items()}
+    if unfit := [key for key, own in fields.items() if not own.keys() <= FILE_OPTIONS]:
+        raise UserError(
+            f"{unfit[0]} cannot be combined with configuration files, which define the test: remove it"
+        )
+    chosen = parse_test_options(given, Matrix)
+    fixed = chosen.pop("settings", {}) | ({NODES: chosen.pop(NODES)} if NODES in chosen else {})
+    rows = combination_rows(parse_varied(vary, fixed))
+    files = read_study_files(paths, [fixed | row.settings | row.changes for row in rows])
+
+    unmodelled = list_unmodelled(files.system, fixed)
+    configurations = []
+    for row, own in zip(rows, files.rows, strict=True):
+        settings = {name: value for name, value in (files.settings | own).items() if name not in unmodelled}
+        nodes = settings.pop(NODES, files.nodes)
+        configurations.append(Configuration(row.name if vary else "your configuration", settings, nodes))
+    asked = replace(plan_comparison(files.system, configurations, name="study"), **chosen)
+    repeats = chosen.get("seeds", REPEATS)
+    return replace(asked, repeats=repeats, unmodelled=tuple(unmodelled) or msgspec.UNSET), files.lines
 
 
 def _plan(asked: Matrix, fields: Mapping[str, Any]) -> tuple[Matrix, Matrix | None]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -85,14 +85,22 @@ def build_results(
     return Results(*asked, comparison, failures, is_interrupted, is_tested and is_decided)
 
 
-def print_study(results: Results, *, as_json: bool, is_question: bool = False) -> None:
-    """Print a study. It `is_question` if the command line had its question in place of a file."""
+def print_study(
+    results: Results, *, as_json: bool, is_question: bool = False, sources: Sequence[Line] = ()
+) -> None:
+    """Print a study. It `is_question` if the command line had its question in place of a file. `sources` say
+    how the user's files were read.
+    """
     if as_json:
         click.echo(msgspec.json.encode(_build_json(results, is_question)).decode())
         return
 
     asked, comparison = results.matrix, results.comparison
-    lines = [*_list_footer(results), Line("report", shorten_path(write_study_page(results)), is_command=True)]
+    lines = [
+        *sources,
+        *_list_footer(results),
+        Line("report", shorten_path(write_study_page(results)), is_command=True),
+    ]
     measured = build_tables(list_entries(results.cells), measures=asked.measures) if asked.measures else []
     tables = [TextTable(headings, rows) for headings, *rows in measured]
     if asked.answer:
