@@ -28,11 +28,18 @@ class Delay(NamedTuple):
     per_message: int
 
 
+class Strike(NamedTuple):
+    time: int
+    nodes: frozenset[str]
+
+
 class Disturbances(NamedTuple):
     """The faults of a run. The lists have an entry for each client slot."""
 
     at_nodes: Spans = Spans()
     """The faults that can take a shard down."""
+    strikes: Sequence[Strike] = ()
+    """The beginnings of those faults, in order of time."""
     node_delays: Sequence[Delay] = ()
     broken_links: Spans = Spans()
     """The faults that lose or break some messages anywhere, which the probes need not notice."""
@@ -46,10 +53,9 @@ class Disturbances(NamedTuple):
 def sort_faults(history: History, spans: Sequence[Span], clients: int) -> Disturbances:
     """Sort the faults of a history. `spans` has the durations of those that began in the main phase."""
     faults = find_fault_intervals(history)
-    # The events of another tool do not name their targets.
-    at_clients = {fault.earliest_start for fault in faults} - {
-        fault.earliest_start for fault in faults if _strikes_nodes(fault)
-    }
+    at_nodes = [fault for fault in faults if _list_nodes(fault)]
+    # The events of another tool are in `spans` only, and name no targets.
+    at_clients = {fault.earliest_start for fault in faults} - {fault.earliest_start for fault in at_nodes}
 
     def get_span(fault: FaultInterval) -> Span:
         # The successor of a killed client works at once, so that fault excuses only what it interrupts.
@@ -62,7 +68,8 @@ def sort_faults(history: History, spans: Sequence[Span], clients: int) -> Distur
     by_slot = [[f for f in faults if host in f.targets] for host in make_client_host_names(clients)]
     return Disturbances(
         at_nodes=Spans(span for span in spans if span.start not in at_clients),
-        node_delays=list_delays(filter(_strikes_nodes, faults)),
+        strikes=sorted(Strike(fault.earliest_start, _list_nodes(fault)) for fault in at_nodes),
+        node_delays=list_delays(at_nodes),
         broken_links=Spans(map(get_span, filter(_breaks_links, faults))),
         absences=[Spans(map(get_span, filter(_stops_target, own))) for own in by_slot],
         client_links=[Spans(map(get_span, filter(_breaks_links, own))) for own in by_slot],
@@ -70,8 +77,8 @@ def sort_faults(history: History, spans: Sequence[Span], clients: int) -> Distur
     )
 
 
-def _strikes_nodes(fault: FaultInterval) -> bool:
-    return not all(name.startswith(CLIENT_HOST_PREFIX) for name in fault.targets)
+def _list_nodes(fault: FaultInterval) -> frozenset[str]:
+    return frozenset(name for name in fault.targets if not name.startswith(CLIENT_HOST_PREFIX))
 
 
 def _stops_target(fault: FaultInterval) -> bool:

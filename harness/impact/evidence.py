@@ -155,7 +155,7 @@ def _measure_waits(
     plain = [request for request in requests if "plan" not in request.operation.invoke.extra]
     by_kind = {REQUEST_KINDS[name]: backlog for name, backlog in probed.backlogs.items()}
     is_log = probing is not None and probing.is_log
-    doubts = Doubts(plain, by_kind, faults, span, has_one_shard=nodes == 1, is_log=is_log)
+    doubts = Doubts(plain, by_kind, faults, span, nodes=nodes, is_log=is_log)
 
     stalls, longest_waits = {}, {}
     for name, kind in REQUEST_KINDS.items():

@@ -172,8 +172,8 @@ def _find_gaps(waits: list[Wait], backlog: Backlog, pauses: _Pauses) -> Iterator
             before_pause = resumed - pause_by_completion.get(resumed, 0)
             last_tried = _find_last_try(waits[first:last], resumed)
             proven = Span(pauses.skip(waiting.start), min(waiting.end, before_pause, last_tried))
-            if _measure(possible) >= MIN_OUTAGE:
-                yield possible, proven if _measure(proven) >= MIN_OUTAGE else None
+            if possible.length >= MIN_OUTAGE:
+                yield possible, proven if proven.length >= MIN_OUTAGE else None
         last_served = max(last_served, resumed)
 
 
@@ -194,7 +194,7 @@ def _join_waits(waits: list[Wait], first: int, last: int, gap: Span) -> Span:
         start, end = max(gap.start, wait.start), min(gap.end, wait.withdrawn or gap.end)
         is_joined = index > first and start < current.end + MIN_OUTAGE
         current = Span(current.start, max(current.end, end)) if is_joined else Span(start, end)
-        longest = max(longest, current, key=_measure)
+        longest = max(longest, current, key=attrgetter("length"))
         if current.end == gap.end:
             break
     return longest
@@ -223,13 +223,13 @@ def summarize(gaps: Sequence[Gap], heals: Sequence[Heal] = ()) -> Outage:
 
     # The possible parts give the upper bound.
     only_possible = Spans(gap.possible for gap in gaps).subtract(down)
-    unobserved = Spans(span for span in only_possible if _measure(span) >= MIN_OUTAGE)
-    widest = max((_measure(gap.possible) for gap in gaps), default=0)
-    widest_probed = max((_measure(gap.possible) for gap in gaps if gap.unit != UNPROBED), default=0)
+    unobserved = Spans(span for span in only_possible if span.length >= MIN_OUTAGE)
+    widest = max((gap.possible.length for gap in gaps), default=0)
+    widest_probed = max((gap.possible.length for gap in gaps if gap.unit != UNPROBED), default=0)
 
     return Outage(
         total_s=to_seconds(down.total),
-        longest_s=to_seconds(max((_measure(span) for span, _ in proven), default=0)),
+        longest_s=to_seconds(max((span.length for span, _ in proven), default=0)),
         periods=tuple(_describe(span, gaps_by_period[index], heals) for index, span in enumerate(down)),
         unobserved_s=to_seconds(unobserved.total),
         unobserved=tuple(Period(to_seconds(start), to_seconds(end)) for start, end in unobserved),
@@ -279,15 +279,15 @@ def _lasts_until_healed(outage: Span, heals: Sequence[Heal]) -> bool:
 
 def _describe(span: Span, gaps: list[Gap], heals: Sequence[Heal]) -> Period:
     """Return the record of one period of outage, which consists of the overlapping `gaps`."""
-    longest = max(gaps, key=lambda gap: _measure(gap.proven or gap.possible))
+    longest = max(gaps, key=lambda gap: (gap.proven or gap.possible).length)
     is_unfinished = any(gap.is_unfinished for gap in gaps)
     is_healed = _lasts_until_healed(_get_reach(longest), heals)
 
     # The outage is partial if some unit was served for more than half of it.
     down: Counter[str] = Counter()
     for gap in gaps:
-        down[gap.unit] += _measure(gap.possible)
-    is_partial = any(2 * down[unit] < _measure(span) for unit in longest.peers)
+        down[gap.unit] += gap.possible.length
+    is_partial = any(2 * down[unit] < span.length for unit in longest.peers)
 
     return Period(
         to_seconds(span.start),
@@ -303,12 +303,6 @@ def clip(gap: Gap, start: int) -> Gap | None:
     """Return the part of a gap from `start` on, or None if that is too short for an outage."""
     possible = Span(max(start, gap.possible.start), gap.possible.end)
     proven = gap.proven and Span(max(start, gap.proven.start), gap.proven.end)
-    if _measure(possible) < MIN_OUTAGE:
+    if possible.length < MIN_OUTAGE:
         return None
-    return gap._replace(
-        possible=possible, proven=proven if proven and _measure(proven) >= MIN_OUTAGE else None
-    )
-
-
-def _measure(span: Span) -> int:
-    return span.end - span.start
+    return gap._replace(possible=possible, proven=proven if proven and proven.length >= MIN_OUTAGE else None)

@@ -16,6 +16,10 @@ class Span(NamedTuple):
     start: int
     end: int
 
+    @property
+    def length(self) -> int:
+        return self.end - self.start
+
 
 class Spans:
     """The union of some intervals. Gaps up to `max_gap` are closed."""

@@ -111,6 +111,7 @@ def _draw_design(rng):
         routing=rng.choice(("direct", "direct", "proxy", "any")),
         moves_on=rng.random() < 0.5,
         timeout_s=rng.choice((None, None, 1.5, 4)),
+        names_node=rng.random() < 0.5,
     )
 
 
@@ -157,12 +158,14 @@ def _list_meetings(down, world):
 def _is_visible(down, world):
     """Return True if a request met an outage, unless each that did could as well have gone to a dead proxy.
 
-    That is so if its client had not been served during the fault. The same history then also arises if all
-    nodes serve all keys, where nothing is down and the limit must pass.
+    That is so if the history names that proxy, or names none and the client had not been served during the
+    fault. The same history then arises if all nodes serve all keys, where the limit must pass.
     """
     meetings = _list_meetings(down, world)
     if world.design.routing != "proxy" or down.cause not in FAULTS:
         return bool(meetings)
+    if world.design.names_node:
+        return any(met.node != world.design.owners[met.shard] for met in meetings)
     served = [one for one in world.attempts if one.has_succeeded and one.end_s - one.start_s < 1]
     return any(
         (one.host, one.verb == "get") == (met.host, met.verb == "get")
@@ -173,9 +176,13 @@ def _is_visible(down, world):
 
 
 def _measure_longest_s(down, world):
-    """Return the length of an outage. After a partition it lasts until TCP has retransmitted the requests."""
+    """Return the length of an outage. After a partition, it lasts until TCP has retransmitted the requests.
+    Without probes, it also lasts while all clients hang, because none of them can find the shard's new node.
+    """
+    has_probes = any(one.host.startswith("chaos-probe") for one in world.attempts)
+    is_held = down.cause == "partition" or (down.cause == "pause" and not has_probes)
     held = (one.end_s for one in world.attempts if one.shard in down.shards and one.start_s < down.end_s)
-    return max([down.end_s, *(held if down.cause == "partition" else ())]) - down.start_s
+    return max([down.end_s, *(held if is_held else ())]) - down.start_s
 
 
 def list_violations(example, result, world):
@@ -209,16 +216,19 @@ def main(first, count):
         longest_s = max((down.end_s - down.start_s for down in example.downs), default=0)
         met = [down for down in example.downs if _list_meetings(down, world)]
         hidden_s = max((down.end_s - down.start_s for down in met if not _is_visible(down, world)), default=0)
+        cause = "by a fault" if any(down.cause in FAULTS for down in example.downs) else "without a fault"
         facts = {
             "examples": True,
             "failed": violations,
             "nothing down": not example.downs,
+            f"outage {cause}": example.downs,
             "outage met": met,
             "met only like a dead proxy": hidden_s,
             "of which the limit passed": hidden_s and check_limits(result, max_outage=hidden_s - 0.5),
             f"run {result.verdict}": True,
             # Not a property: a store with unknown shards may have been down for longer than it was.
-            "undecided 3 s above an outage": longest_s and not check_limits(result, max_outage=longest_s + 3),
+            f"undecided 3 s above an outage {cause}": longest_s
+            and not check_limits(result, max_outage=longest_s + 3),
         }
         counts.update([*violations, *(name for name, is_true in facts.items() if is_true)])
     print(dict(counts))

@@ -42,6 +42,8 @@ class Design(NamedTuple):
     the owner. `any`: they stay with one node, and each node serves all shards."""
     moves_on: bool
     """Whether a client tries the next node after an error, unless the routing is `direct`."""
+    names_node: bool
+    """Whether the history has the node that received each request."""
     timeout_s: float | None
     """After this time a client gives up. Only such clients can follow a shard away from a node that hangs."""
 
@@ -60,6 +62,7 @@ class Attempt(NamedTuple):
     """A request of the workload or of a probe, with its times like those of a `Trouble`."""
 
     host: str
+    node: int
     shard: int
     verb: str
     start_s: float
@@ -174,6 +177,7 @@ class Client:
             world.origin_s = start_s
         node = self._nodes.setdefault(self._host, _get_number(self._host) % design.nodes)
         node = world.find_owner(key) if design.routing == "direct" else node
+        self.node = f"n{node + 1}" if design.names_node else None
 
         try:
             async with asyncio.timeout(design.timeout_s):
@@ -185,7 +189,9 @@ class Client:
                 self._nodes[self._host] = (node + 1) % design.nodes
             times = (time_s - (world.origin_s or world.now_s()) for time_s in (start_s, world.now_s()))
             has_succeeded = response not in (None, "error")
-            world.attempts.append(Attempt(self._host, world.find_shard(key), verb, *times, has_succeeded))
+            world.attempts.append(
+                Attempt(self._host, node, world.find_shard(key), verb, *times, has_succeeded)
+            )
         if response == "error":
             raise DefiniteFailure("the shard is not available")
         return None if response == "-" else int(response)
@@ -219,7 +225,8 @@ class Store(System):
                     await asyncio.sleep(0.1)
 
     def client(self, capability, cluster, host, config):
-        return Client(self.world, host, self._nodes)
+        # Each new client of a probe's host begins at that host's own node, as the manual asks.
+        return Client(self.world, host, self._nodes if host.startswith("client") else {})
 
 
 class ListingStore(Store):
