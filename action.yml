@@ -12,6 +12,11 @@ inputs:
   shard:
     description: The part of the suite to run, such as 2/4.
     default: ""
+  against:
+    description: >-
+      The commit or branch with which each audit compares its files, such as the base of a pull request.
+      It is fetched if the checkout lacks it. By default, the files are audited as a whole.
+    default: ""
   extras:
     description: The extras of chaos to install, separated by commas, such as postgres,disk.
     default: ""
@@ -50,12 +55,23 @@ runs:
         BUDGET: ${{ inputs.budget }}
         SHARD: ${{ inputs.shard }}
         RUNS: ${{ inputs.runs }}
+        AGAINST: ${{ inputs.against }}
       run: |
         reports=$(mktemp -d "$RUNNER_TEMP/chaos-reports.XXXXXX")
         runs=${RUNS:-$(dirname -- "$SUITE")/chaos-runs}
         printf 'reports=%s\nruns=%s\n' "$reports" "$runs" >>"$GITHUB_OUTPUT"
+        if [[ -n $AGAINST && ! -d $AGAINST ]]; then
+          git=(git -C "$(dirname -- "$SUITE")")
+          if ! "${git[@]}" rev-parse --quiet --verify --end-of-options "$AGAINST^{commit}" >/dev/null; then
+            # A depth would make a complete clone shallow, and a filter would leave out the files.
+            [[ $("${git[@]}" rev-parse --is-shallow-repository) == true ]] && depth=--depth=1 || depth=
+            "${git[@]}" fetch --quiet --no-tags --no-filter --no-recurse-submodules $depth -- origin "${AGAINST#origin/}"
+            AGAINST=$("${git[@]}" rev-parse FETCH_HEAD)
+          fi
+        fi
         chaos-harness ci --junit "$reports/junit.xml" --summary "$reports/summary.md" --html "$runs/index.html" \
-          ${BUDGET:+--budget "$BUDGET"} ${SHARD:+--shard "$SHARD"} -- ${SUITE:+"$SUITE"}
+          ${BUDGET:+--budget "$BUDGET"} ${SHARD:+--shard "$SHARD"} ${AGAINST:+"--against=$AGAINST"} \
+          -- ${SUITE:+"$SUITE"}
 
     # An artifact rejects some characters in file names, such as colons, which a server's files may have.
     - name: Pack the runs

@@ -72,6 +72,7 @@ nav:
       - Antithesis assertions and templates: guides/antithesis.md
       - Kafka applications: guides/applications.md
       - Contracts and sinks: guides/contracts.md
+      - Review a configuration change: guides/review.md
       - Audit Kafka: guides/audit.md
       - Audit Cassandra: guides/audit-cassandra.md
       - Client libraries and embedded stores: guides/drivers.md
@@ -118,6 +119,7 @@ nav:
       - Rules of a Kafka audit: reference/audit.md
       - Inputs and results of an audit: reference/audit-files.md
       - The limits of a Kafka audit: reference/audit-limits.md
+      - Rules of a review: reference/audit-review.md
       - Inputs of a Cassandra audit: reference/audit-cassandra.md
       - Scenarios and model of a Cassandra audit: reference/cassandra-model.md
       - What the simulator covers: reference/simulation.md

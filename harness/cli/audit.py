@@ -5,6 +5,7 @@ prevents it.
 from __future__ import annotations
 
 import os
+import re
 import sys
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,7 @@ import click
 
 from ...reports.tools import audit_html, audit_text
 from ...reports.tools.audit_junit import list_audit_cases
-from ..api.errors import UserError
+from ..api.errors import UserError, make_unknown_name_error
 from ..api.registry import is_simulated
 from ..api.results import Verdict
 from ..campaign.engine import Budget
@@ -22,7 +23,16 @@ from ..campaign.process_pool import ProcessPool
 from ..run.stored import store
 from ..tools.audit.experiments.runner import AuditProgress
 from ..tools.audit.model import ReadOptions, RiskName
-from ..tools.audit.request import BACKENDS, OPTIONS, SYSTEMS, AuditRequest, add_snapshot, write_snapshot
+from ..tools.audit.request import (
+    BACKENDS,
+    OPTIONS,
+    PRODUCTS,
+    SYSTEMS,
+    AuditRequest,
+    add_snapshot,
+    split_accepted,
+    write_snapshot,
+)
 from ..tools.audit.run import DEFAULT_ROOT, MAX_SEEDS, REAL_SEEDS, SIMULATED_SEEDS, Audit, AuditResult
 from . import options
 from .help_sections import SectionedCommand
@@ -38,6 +48,7 @@ MAX_WARNINGS = 4
     "audit",
     cls=SectionedCommand,
     sections={
+        "A change": "--against",
         "Running cluster": "--bootstrap --login --snapshot",
         "Files": (
             "--dry-run --verbose --show-settings --role --format --client --topic --brokers --kafka-version "
@@ -48,6 +59,11 @@ MAX_WARNINGS = 4
     },
 )
 @click.argument("files", nargs=-1)
+@click.option(
+    "--against",
+    metavar="REF",
+    help="Compare FILES with their version in a git revision or a directory, and test only what differs.",
+)
 @click.option(
     "--bootstrap",
     metavar="HOST:PORT",
@@ -76,8 +92,11 @@ MAX_WARNINGS = 4
 @click.option(
     "--accept",
     multiple=True,
-    metavar="RISK",
-    help=f"A risk that must not decide the verdict: {', '.join(RiskName)}. Can be repeated.",
+    metavar="RISK|SETTING=VALUE",
+    help=(
+        f"A risk that must not decide the verdict: {', '.join(RiskName)}. With --against, also an intended "
+        "change, such as acks=1. Can be repeated."
+    ),
 )
 @click.option("--verbose", is_flag=True, help="Print the whole result, and not only a summary of 30 lines.")
 @click.option(
@@ -205,10 +224,24 @@ def command(files: tuple[str, ...], series: SeriesOptions, **given: Any) -> int:
     Example: chaos audit --bootstrap kafka:9092 application.log
 
     The exit code is 1 if data is lost in a scenario that must be tolerated or if a limit is too short, and 3
-    if something relevant could not be read or tested.
+    if something relevant could not be read or tested. With --against, it is 1 if the change adds a loss or a
+    risk, or if one failed node or zone now stops the service until it returns.
     """
     as_json, budget = series.as_json, Budget(series.budget_s)
     request = _request_from_options(files, {**given, "seed": series.seed or 0})
+    if given["against"] is not None:
+        from .audit_review import review_files
+
+        _reject_options_of_whole_audit(given)
+        for name in split_accepted(request)[0].files.accepted:
+            if name not in list(RiskName):
+                hint = make_unknown_name_error("risk", name, list(RiskName))
+                raise UserError(f"{hint}; to accept a changed setting, pass --accept {name}=VALUE")
+        is_verbose = given["verbose"] or given["show_settings"]
+        return review_files(request, given["against"], series, verbose=is_verbose, dry_run=given["dry_run"])
+    if changes := sorted(split_accepted(request)[1]):
+        raise UserError(f"--accept {changes[0]} accepts a change: add --against REF, or name a risk")
+
     if given["bootstrap"] is not None:
         with Progress(quiet=as_json, activity="describing the cluster"):
             request = add_snapshot(request, given["bootstrap"], given["login"])
@@ -275,6 +308,21 @@ def run_audit(
             raise UserError(f"cannot write the reports in {result.dir}: {error.strerror}") from None
 
 
+def _reject_options_of_whole_audit(given: dict[str, Any]) -> None:
+    reasons = {
+        **dict.fromkeys(("bootstrap", "login", "snapshot"), "save a snapshot first, and pass it as a file"),
+        "only": "the failures follow from the cluster, so remove it",
+        "seeds": "a review repeats the runs that differ, so remove it",
+    }
+    for name, reason in reasons.items():
+        if given[name]:
+            raise UserError(f"--{name} cannot be combined with --against: {reason}")
+    if not is_simulated(given["backend"] or "sim") or any(
+        given["system"] in p.real_systems for p in PRODUCTS
+    ):
+        raise UserError("--against compares simulated clusters: remove --on and --system")
+
+
 def _format_progress(state: AuditProgress) -> str:
     return f"{state.step}: {state.done} of {state.planned} runs done, {state.total} in all"
 
@@ -294,7 +342,7 @@ def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> Audi
             overrides=options.parse_key_value_settings(given["settings"])
             | {name: given[name] for name in OPTIONS if given[name] is not None},
             kafka_version=given["kafka_version"],
-            accepted=tuple(name.strip() for each in given["accept"] for name in each.split(",")),
+            accepted=tuple(name.strip() for each in given["accept"] for name in _split_accepted(each)),
             ignored=given["ignore"],
             assumed=_parse_name_value_pairs(given["assume"], "--assume", "write-rate=2MB/s"),
         ),
@@ -306,6 +354,11 @@ def _request_from_options(files: tuple[str, ...], given: dict[str, Any]) -> Audi
         seed=given["seed"],
         fixes=not given["no_fixes"],
     )
+
+
+def _split_accepted(text: str) -> list[str]:
+    """A value can have commas of its own, as `cleanup.policy=compact,delete` does."""
+    return re.split(r",(?=\s*[\w.-]+=)", text) if "=" in text else text.split(",")
 
 
 def _parse_name_value_pairs(texts: tuple[str, ...], option: str, example: str) -> dict[str, str]:

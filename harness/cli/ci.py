@@ -31,7 +31,7 @@ from ..campaign.shard import Shard
 from ..campaign.tally import merge_verdicts
 from . import options
 from .ci_adapters import ServerSearch
-from .ci_audits import AuditTest
+from .ci_audits import AuditTest, compare_audits
 from .ci_compose import ProjectTest
 from .ci_programs import ProgramSearch
 from .ci_recording import record_failures
@@ -49,9 +49,14 @@ COLOURS = {PASSED: "green", FAILED: "red", UNKNOWN: "yellow"}
 @click.command(
     "ci",
     cls=SectionedCommand,
-    sections={"Suite": "--record", "Output": "--summary --html"},
+    sections={"Suite": "--against --record", "Output": "--summary --html"},
 )
 @click.argument("file", required=False, type=click.Path(path_type=Path))
+@click.option(
+    "--against",
+    metavar="REF",
+    help="Let each audit test only what differs from a git revision or a directory, as in `chaos audit`.",
+)
 @click.option("--record", is_flag=True, help="Shrink each new failure and add it to the regression corpus.")
 @click.option("--summary", type=click.Path(path_type=Path), metavar="FILE", help="Write a Markdown summary.")
 @click.option(
@@ -69,7 +74,12 @@ COLOURS = {PASSED: "green", FAILED: "red", UNKNOWN: "yellow"}
 )
 @options.add_debug_option
 def command(
-    file: Path | None, record: bool, summary: Path | None, html: Path | None, series: SeriesOptions
+    file: Path | None,
+    against: str | None,
+    record: bool,
+    summary: Path | None,
+    html: Path | None,
+    series: SeriesOptions,
 ) -> int:
     """Run the test suite in chaos.toml, or in [tool.chaos] of pyproject.toml, and exit with 0 if every test
     passes.
@@ -86,6 +96,8 @@ def command(
     names = {test.name for test in asked.tests}
     # Each kind is counted separately, because a job may rely on its entries, for example by having Docker.
     tables = [entry for kind in TABLES for entry in shard.select(load_entries(kind, asked, path, names))]
+    if against is not None:
+        compare_audits(tables, against, path, has_audits=bool(asked.audits))
     folder = path.parent / asked.corpus
     if asked.corpus != suite.CORPUS and not folder.is_dir() and not record:
         raise UserError(

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
+from msgspec.structs import replace
+
 from ..api.errors import UserError
 from ..campaign.ci.entries import Session, TableEntry
-from ..campaign.ci.results import OUTCOMES, SuiteTestResult
+from ..campaign.ci.results import OUTCOMES, SuiteTestResult, TextTable
 from ..run.checking.advice import AdviceEntry
 from ..run.planning.config_parsing import convert_config_data_to_type
+from .unused_options import print_warning
 
 if TYPE_CHECKING:
+    from ..tools.audit.request import AuditRequest
+    from ..tools.audit.review.run import Review
     from ..tools.audit.run import Audit
 
 
@@ -24,6 +29,9 @@ class AuditTest(TableEntry):
 
     name: str
     audit: Audit
+    request: AuditRequest
+    review: Review | None = None
+    """It replaces the audit, if there are two versions of the files to compare."""
     key = "audits"
 
     @classmethod
@@ -34,12 +42,67 @@ class AuditTest(TableEntry):
 
         entry = convert_config_data_to_type(given, AuditEntry, at)
         try:
-            return cls(entry.name, Audit(entry.build_audit_request(folder)))
+            request = entry.build_audit_request(folder)
+            return cls(entry.name, Audit(request), request)
         except UserError as error:
             raise UserError(f"audit '{entry.name}': {error}") from None
 
+    def compare_with(self, against: str, suite: Path) -> None:
+        """Test only what differs from the revision or directory `against`. Can raise `UserError`."""
+        from ..tools.audit.review.earlier_entry import find_earlier_request
+        from ..tools.audit.review.run import Review
+
+        if not self.request.files.paths:
+            return
+        try:
+            self.review = Review(self.request, against, find_earlier_request(self.name, suite, against))
+        except UserError as error:
+            raise UserError(f"audit '{self.name}': {error}") from None
+
     def run(self, session: Session) -> list[SuiteTestResult]:
-        return [_run_audit(self.name, self.audit, session)]
+        obstacle = self.review.versions.obstacle if self.review else ""
+        if self.review and not obstacle:
+            return [_run_review(self.name, self.review, session)]
+        result = _run_audit(self.name, self.audit, session)
+        notes = (f"audited as a whole, because {obstacle}",) if obstacle else ()
+        return [replace(result, notes=(*notes, *result.notes))]
+
+
+def compare_audits(entries: Iterable[TableEntry], against: str, suite: Path, *, has_audits: bool) -> None:
+    if not has_audits:
+        print_warning(f"--against has no effect, because {suite} has no [[audits]] entry")
+    for entry in entries:
+        if isinstance(entry, AuditTest):
+            entry.compare_with(against, suite)
+
+
+def _run_review(name: str, review: Review, session: Session) -> SuiteTestResult:
+    from ...reports.tools.review import build_review_account
+    from .audit_review import run_review
+
+    started, budget = time.monotonic(), session.engine.budget
+    result = run_review(review, session.root / "audits", session.jobs, quiet=session.quiet, budget=budget)
+    if result.interrupted and not budget.is_exhausted:
+        raise KeyboardInterrupt
+
+    account = build_review_account(result, in_suite=True)
+    tables = (
+        TextTable(tuple(each.headings), tuple(tuple(map(str, row)) for row in each.rows), each.footnote)
+        for each in account.tables
+    )
+    return SuiteTestResult(
+        name=name,
+        outcome=OUTCOMES[result.verdict],
+        reason=account.answer,
+        asked=result.runs,
+        runs=result.runs,
+        found={},
+        failures=(),
+        seconds=round(time.monotonic() - started, 3),
+        notes=tuple(f"{line.label}: {line.text}" for line in account.lines if line.is_command),
+        tables=tuple(tables),
+        remarks=tuple((line.label, line.text) for line in account.lines if not line.is_command),
+    )
 
 
 def _run_audit(name: str, audit: Audit, session: Session) -> SuiteTestResult:

@@ -31,10 +31,10 @@ COMMON = {
     ),
     "client": Usage(options="--only --defaults --system", example='"python driver.py"'),
     "audit": Usage(
-        options="--bootstrap --login --kafka-version --topic --dry-run",
+        options="--against --bootstrap --login --kafka-version --topic --dry-run",
         example="server.properties producer.properties",
     ),
-    "ci": Usage(options="--budget --junit --summary", example="--budget 10m --junit results.xml"),
+    "ci": Usage(options="--against --budget --junit --summary", example="--budget 10m --junit results.xml"),
     "check": Usage(
         options="--model --consistency-model --checker --field --report",
         example="history.jsonl --model register",

@@ -14,6 +14,7 @@ from ..tools.audit.model import ReadOptions
 from ..tools.audit.request import AuditRequest, choose_system, find_product, read_deployment
 
 NODES = "nodes"
+OFFSET_RESET = "auto.offset.reset"
 MAX_NAMES = 12
 
 
@@ -56,9 +57,13 @@ def _read_row(request: AuditRequest, row: Mapping[str, Any]) -> tuple[Deployment
         AuditRequest(files=ReadOptions(request.files.paths, overrides=own, brokers=nodes))
     )
 
-    model = next(iter(deployment.topics.values())).model
-    others = {name: text for name, text in given.items() if name not in own}
-    return deployment, Model(model.system, nodes or model.nodes, {**model.settings, **others})
+    topic = next(iter(deployment.topics.values()))
+    settings = dict(topic.model.settings)
+    if (reset := topic.values.get(OFFSET_RESET)) and reset.origin.file:
+        settings[OFFSET_RESET] = reset.text
+    # The reader shortens very long timeouts, but a row must have the value in its name.
+    settings |= {k: v for k, v in given.items() if k not in own or (k in settings and k.endswith(".ms"))}
+    return deployment, Model(topic.model.system, nodes or topic.model.nodes, settings)
 
 
 def _describe(deployment: Deployment) -> list[Line]:
@@ -69,7 +74,14 @@ def _describe(deployment: Deployment) -> list[Line]:
             Line("studied", f"{name_topics(configuration.topic_groups[0])}, with the weakest settings")
         )
     values = (value for each in deployment.lines.values() for value in each)
-    if unused := list(dict.fromkeys(value.name for value in values if value.use != "run")):
+    unused = [value.name for value in values if value.use != "run"]
+    weakest = next(iter(deployment.topics.values())).values.values()
+    unused += [
+        each.alias or each.name
+        for each in weakest
+        if each.origin.file and each.use == "limit" and not each.targets
+    ]
+    if unused := list(dict.fromkeys(unused)):
         lines.append(Line("not used", name_topics(unused, MAX_NAMES)))
     lines += [Line("unresolved", describe_unresolved(item)) for item in configuration.unresolved]
     return lines + [Line("warning", text) for text in configuration.warnings]

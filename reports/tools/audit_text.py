@@ -220,10 +220,11 @@ def format_audit_result_for_terminal(
 
 def _format_answer(result: AuditResult, page: Path, table: Table | None, lines: Part, colour: bool) -> str:
     cause, remedy = find_cause_and_remedy(result)
+    has_files = result.verdict is Verdict.VALID and bool(result.inputs and result.inputs.files)
     lines = [
         Line("goal", describe_goals(result, caution=False).rstrip(".")),
         *lines,
-        Line("next", remedy),
+        Line("next", remedy or ("to review a change to these files, add --against main" * has_files)),
         Line("report", shorten_path(page), is_command=True),
     ]
     where = "simulated" if is_simulated(result.backend) else f"on {result.backend}"
@@ -266,11 +267,7 @@ def _list_findings(result: AuditResult) -> tuple[list[Part], list[Part]]:
     rest = [
         *(_list_diff(patch) for fix in required for patch in fix.patches if patch.diff),
         *(_list_steps("advice", block) for block in list_loss_blocks(result)),
-        *(
-            _list_steps("advice", Block(f"for {risk.name}, unless you pass --accept {risk.name}", advice))
-            for risk in unanswered
-            if (advice := replace(read_risk_advice(risk), cause=""))  # The line `risk` has the cause.
-        ),
+        *map(_list_risk_steps, unanswered),
         *(() if result.verdict is Verdict.VALID else flaws),
     ]
     return first, rest
@@ -279,6 +276,11 @@ def _list_findings(result: AuditResult) -> tuple[list[Part], list[Part]]:
 def _summarize_risk(risk: RiskResult, headline: str) -> Line:
     problem = "" if risk.problem in headline else f": {risk.problem}"
     return Line("risk", f"{risk.name} ({RISK_STATES[risk.state]}): {risk.origin}{problem}")
+
+
+def _list_risk_steps(risk: RiskResult) -> Part:
+    advice = replace(read_risk_advice(risk), cause="")  # The line `risk` has the cause.
+    return _list_steps("advice", Block(f"for {risk.name}, unless you pass --accept {risk.name}", advice))
 
 
 def _list_flaws(result: AuditResult) -> list[Part]:

@@ -114,6 +114,32 @@ def test_action_gates_on_a_suite(installed, tmp_path, acks, inputs, code):
     assert ("report.html" in names) == bool(code)
 
 
+@pytest.mark.real
+@pytest.mark.parametrize("base", ["main", "origin/main", "hash"])
+@pytest.mark.sample(1)
+def test_action_fetches_the_base_of_a_shallow_checkout(installed, tmp_path, base):
+    def git(*arguments):
+        identity = ("-c", "user.name=test", "-c", "user.email=test@example.com")
+        return subprocess.check_output(["git", *identity, *arguments], cwd=origin, text=True).strip()
+
+    origin, clone = tmp_path / "origin", tmp_path / "clone"
+    origin.mkdir()
+    (origin / "chaos.toml").write_text('[[audits]]\nname = "prod"\nfiles = "<b>|.properties"\n')
+    git("init", "--quiet", "--initial-branch", "main")
+    for branch, hours in (("main", 168), ("change", 6)):
+        (origin / "<b>|.properties").write_text(f"log.retention.hours={hours}\n")
+        git("checkout", "--quiet", "-B", branch)
+        git("add", ".")
+        git("commit", "--quiet", "--message", branch)
+    git("clone", "--quiet", "--depth=1", origin.as_uri(), clone)
+
+    gate = Job(installed, clone, against=git("rev-parse", "main") if base == "hash" else base).run(STEPS[0])
+    assert gate.returncode == 1, gate.stdout + gate.stderr
+    summary = (clone / "step-summary.md").read_text()
+    assert r"| log.retention.hours | 168 -> 6 | &lt;b>\|.properties:1 |" in summary
+    assert "| 7 days | 6 hours |" in summary
+
+
 @pytest.mark.parametrize(
     ("suite", "is_imported"),
     [

@@ -40,7 +40,7 @@ class Product(NamedTuple):
     options: Mapping[str, str] = MappingProxyType({})
     """For each setting that has a command-line option of its own, that option."""
     has_setting: Callable[[str], object] = lambda name: False
-    """Recognizes the settings that its readers model, by any name that `--set` takes."""
+    """Recognizes the settings that its readers carry into the model, by any name that `--set` takes."""
 
     detect: Callable[[ReadOptions, Callable[[str], object]], tuple[str, Origin] | None] = lambda *_: None
     """Returns the system that the files describe, and a place that shows it. Its second argument recognizes

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from ..experiments.deployment import Line, Model, Topic, Use, Value, digest, select_limits
+from ..experiments.deployment import Line, Model, Topic, Use, Value, digest, drop_line_numbers, select_limits
 from ..experiments.limits import Limit
 from ..model import Origin
 from ..quorum.cluster import Cluster
@@ -14,6 +14,7 @@ from ..quorum.scenarios import TIMEOUTS
 from .config import LABELS, Configuration, Files
 from .config.document import Entry
 from .config.formats.levels import LOCAL_DATA_CENTER
+from .config.formats.spring import INACTIVE_PROFILE
 from .config.listing import describe_entry
 from .config.resolution import Resolution
 from .config.rules import HINT_SIZE, HINT_TTL, READS, REPLICATION, RULES, STRATEGY, UNSAFE_REPLACE, WRITES
@@ -83,11 +84,13 @@ def list_lines(files: Files) -> dict[Line, list[Value]]:
             # The weakest line decides the runs, but this one still applies to its own node or profile.
             use = "run" if entry.value == resolution.values[entry.name].value else "unmodelled"
             reason = "the runs have the weaker value of another line"
+        elif entry.ignored == INACTIVE_PROFILE:
+            use = "unmodelled"
         elif entry.name in ("hinted_handoff_disabled_datacenters", LOCAL_DATA_CENTER):
             use, reason = "unmodelled", ""
         content = digest(entry.content or entry.value.strip())
         value = Value(setting.name, setting.value or "…", entry.origin, use, reason=reason, digest=content)
-        lines[Line(table, entry.role, entry.name)].append(value)
+        lines[Line(table, f"{entry.role} {drop_line_numbers(entry.ignored)}", entry.name)].append(value)
     return lines
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
@@ -26,7 +27,7 @@ class Value(NamedTuple):
     targets: tuple[str, ...] = ()
     """The settings of the runs that it can determine."""
     reason: str = ""
-    """Why no run depends on it."""
+    """Why no run depends on it, or how the runs deviate from it."""
     follows: str = ""
     """The setting that implies this value."""
     alias: str = ""
@@ -62,6 +63,7 @@ class Line(NamedTuple):
 
     topic: str
     scope: str
+    """Its role, and why it has no effect, as in a profile that is not active."""
     name: str
 
 
@@ -78,6 +80,11 @@ class Deployment(NamedTuple):
 
 def digest(text: str) -> bytes:
     return hashlib.sha256(text.encode(errors="backslashreplace")).digest()
+
+
+def drop_line_numbers(text: str) -> str:
+    """Return a message in a form that stays the same when lines move."""
+    return re.sub(r":\d+", "", text)
 
 
 def select_limits(limits: Sequence[Limit], topics: Sequence[str]) -> dict[str, list[Limit]]:

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
+from ....api import registry
 from ....api.errors import UserError
+from ....api.settings import format_setting_value
 from ....api.text.masking import MASK
-from ..experiments.deployment import Line, Model, Topic, Use, Value, digest, select_limits
+from ..experiments.deployment import Line, Model, Topic, Use, Value, digest, drop_line_numbers, select_limits
 from ..experiments.limits import Limit
 from ..model import Origin, RiskName, Status
-from .cluster import BUNDLED, choose_commit_policy, choose_size
+from .cluster import BUNDLED, choose_commit_policy
 from .config import Configuration
 from .config.client_rules import apply_implied_defaults
 from .config.cluster import infer_cluster
@@ -37,12 +40,23 @@ from .config.disclosure import format_value_or_mask_if_secret, is_name_safe_to_s
 from .config.document import Entry
 from .config.expiry import Expiry
 from .config.files import Files
+from .config.formats.spring_names import convert_spring_value
 from .config.listing import classify_unused
 from .config.precedence import Precedence, Resolution
 from .config.precedence import Value as Resolved
 from .config.racks import Racks
 from .config.releases import RELEASES
 from .config.stand_ins import CLIENT, TRANSACTION_VERSION
+from .placement import (
+    BROKER_RACK,
+    CLIENT_RACK,
+    COLOCATED,
+    CONTROLLER_RACK,
+    CONTROLLERS,
+    USUAL_CONTROLLERS,
+    Placement,
+    place_nodes,
+)
 
 VERSION = "kafka-version"
 COMMIT_POLICY = "group.policy"
@@ -50,12 +64,21 @@ _INTERNAL = (OFFSETS_REPLICATION, TRANSACTIONS_REPLICATION, TRANSACTIONS_MIN_ISR
 _TARGETS = {
     AUTO_COMMIT: (COMMIT_POLICY,),
     OFFSET_STORE: (COMMIT_POLICY,),
-    REPLICATION: ("replication.factor", MIN_ISR),
+    REPLICATION: ("replication.factor", MIN_ISR, "nodes", *_INTERNAL),
     "transaction.timeout.ms": ("transaction.timeout.ms", MAX_TRANSACTION_TIMEOUT),
     **{name: (name,) for name in _INTERNAL},
     # It applies only after an offset has expired, or was lost. A risk and the limits cover that.
     OFFSET_RESET: (),
 }
+_PASSED = {
+    "auto.commit.interval.ms": ("consumer", "5000"),
+    "replica.selector.class": ("broker", "leader"),
+    "controller.quorum.election.timeout.ms": ("broker", "1000"),
+    "controller.quorum.fetch.timeout.ms": ("broker", "2000"),
+    "offsets.commit.timeout.ms": ("broker", "5000"),
+    "transaction.partition.verification.enable": ("broker", "true"),
+}
+"""The settings that only a comparison uses, each with its role and Kafka's default."""
 _USES: Mapping[Status, Use] = {"tested": "run", "not-modelled": "unmodelled", "irrelevant": "irrelevant"}
 _OF_TOPIC = [rule for rule in RULES.values() if rule.topic_name]
 _AS_FACTS = (VOTERS, "process.roles")
@@ -77,8 +100,12 @@ def describe_topics(
     # The expiries have the defaults of old releases.
     resolved = resolution.values | {n: v for n, v in expiry.cluster.items() if RULES[n].use == "limit"}
     shared = {name: _describe(RULES[name], each) for name, each in resolved.items() if name not in _AS_FACTS}
-    shared |= {fact.name: fact for fact in _list_facts(resolution, configuration, racks)}
-    model = _build_model(configuration, resolution.values, racks)
+    for each in configuration.scaled_timeouts:
+        shared[each.name] = shared[each.name]._replace(reason=f"the runs use {each.tested_ms}")
+    placement, passed = place_nodes(files, configuration, racks, names), list(_list_passed(files))
+    shared |= {fact.name: fact for fact in (*_list_facts(resolution, configuration), *passed)}
+    shared |= {fact.name: fact for fact in _list_places(resolution, racks, placement)}
+    model = _build_model(configuration, resolution.values, placement, passed)
 
     def describe(topic: str, own: Sequence[Limit]) -> Topic:
         scope = Resolution(files, topic or None)
@@ -99,15 +126,20 @@ def list_lines(files: Files, topics: Mapping[str, Topic]) -> dict[Line, list[Val
         name = entry.name if is_name_safe_to_show(entry) else MASK
         text, content = format_value_or_mask_if_secret(entry), digest(files.expand(entry).strip())
         value = Value(name, text, entry.origin, use, reason=reason, digest=content)
-        lines[Line(entry.topic or "", entry.role, entry.name)].append(value)
+        lines[Line(entry.topic or "", f"{entry.role} {drop_line_numbers(entry.ignored)}", entry.name)].append(
+            value
+        )
     return lines
 
 
 def _classify(
-    entry: Entry, precedence: Precedence, deciding: Container[tuple[Origin, str]]
+    entry: Entry, precedence: Precedence, deciding: Collection[tuple[Origin, str]]
 ) -> tuple[Use, str]:
     files = precedence.files
     rule = None if entry.ignored else precedence.assigned_definition(entry)
+    is_passed = entry.name in _PASSED and any(name == entry.name and origin.file for origin, name in deciding)
+    if (is_passed and not entry.ignored) or entry.name == BROKER_RACK:
+        return "run", ""
     if rule is None:
         status, note = classify_unused(entry)
         return _USES[status], note
@@ -137,9 +169,14 @@ def _classify(
     return "unmodelled", "the runs have the value of another program or node, so review this one alone"
 
 
+def list_targets(rule: Rule) -> tuple[str, ...]:
+    """Return the settings of the runs that a setting of Kafka determines."""
+    return _TARGETS.get(rule.name, tuple(filter(None, [rule.setting_name_in_chaos])))
+
+
 def _describe(rule: Rule, resolved: Resolved) -> Value:
     entry = resolved.entry
-    targets = _TARGETS.get(rule.name, tuple(filter(None, [rule.setting_name_in_chaos])))
+    targets = list_targets(rule)
     use: Use = "run" if targets else "limit" if rule.use == "limit" else "risk"
     alias = entry.name if entry and entry.name != rule.name else ""
     cause_of_default = VERSION if rule.component == "broker" else f"{rule.component}-library"
@@ -157,29 +194,64 @@ def _describe(rule: Rule, resolved: Resolved) -> Value:
     )
 
 
-def _list_facts(resolution: Resolution, configuration: Configuration, racks: Racks | None) -> Iterator[Value]:
+def _list_passed(files: Files) -> Iterator[Value]:
+    """Yield the settings that the runs take as they are, if all nodes agree on a valid value."""
+    declared = {
+        each.name: each
+        for each in (
+            *registry.load("systems", BUNDLED).settings,
+            *registry.load("workloads", "group").settings,
+        )
+    }
+    for name, (role, default) in _PASSED.items():
+        entries = [
+            e for e in files.list_setting_assignments() if (e.role, e.name) == (role, name) and not e.ignored
+        ]
+        texts = set()
+        for entry in entries:
+            text = files.expand(entry).strip()
+            text = convert_spring_value(replace(entry, value=text)) if entry.is_spring_boot_property else text
+            try:
+                texts.add(format_setting_value(declared[name].parse(text)))
+            except UserError:
+                texts.add("")
+        is_usable = len(texts) == 1 and all(texts)
+        origin = entries[0].origin if is_usable else Origin(source="default of Kafka")
+        yield Value(name, texts.pop() if is_usable else default, origin, "run", (name,))
+
+
+def _list_places(resolution: Resolution, racks: Racks | None, placement: Placement) -> Iterator[Value]:
     files, cluster = resolution.files, infer_cluster(resolution)
+
+    def locate(name: str, otherwise: str) -> Origin:
+        entries = (entry for entry in files.list_setting_assignments() if entry.name == name)
+        return next((entry.origin for entry in entries), Origin(source=otherwise))
+
     declared = (group.origin for each in files.documents for group in each.node_groups if group.is_broker)
-    reason = "the runs have only the brokers that hold one partition"
-    yield Value(
-        "brokers",
-        str(cluster.brokers),
+    origin, reason = (
         next(declared, Origin(source=cluster.evidence)),
+        "the runs have only the brokers that hold one partition",
+    )
+    yield Value("brokers", str(cluster.brokers), origin, "run", ("nodes", *_INTERNAL), reason, may_grow=True)
+    controllers = f"{cluster.controllers or USUAL_CONTROLLERS}{' in brokers' * cluster.combined}"
+    origin = cluster.controllers_origin
+    yield Value("controllers", controllers, origin, "run", (CONTROLLERS, COLOCATED, CONTROLLER_RACK, "nodes"))
+
+    # The racks of the runs, because further brokers in the same racks change nothing.
+    origin = locate(BROKER_RACK, f"the racks are {racks.evidence}" if racks else "no input names a rack")
+    for name, setting in (("racks", BROKER_RACK), ("controller-racks", CONTROLLER_RACK)):
+        yield Value(name, placement.settings.get(setting, ""), origin, "run", (setting,))
+    yield Value(
+        CLIENT_RACK,
+        placement.settings.get(CLIENT_RACK, ""),
+        locate(CLIENT_RACK, "default"),
         "run",
-        ("nodes", *_INTERNAL),
-        reason,
-        may_grow=True,
+        (CLIENT_RACK,),
     )
 
-    controllers = f"{cluster.controllers or 'unknown'}{' in brokers' * cluster.combined}"
-    yield Value("controllers", controllers, cluster.controllers_origin, "risk")
 
-    entries = (entry for entry in files.list_setting_assignments() if entry.name == "broker.rack")
-    origin = next(
-        (entry.origin for entry in entries), Origin(source=racks.evidence if racks else "no rack is named")
-    )
-    yield Value("racks", " + ".join(map(str, racks.sizes)) + " brokers" if racks else "none", origin, "risk")
-
+def _list_facts(resolution: Resolution, configuration: Configuration) -> Iterator[Value]:
+    files, cluster = resolution.files, infer_cluster(resolution)
     version = files.find_version()
     release = (RELEASES.setting, RELEASES.without, TRANSACTION_VERSION)
     origin = version[1] if version else Origin(source="no input shows it")
@@ -218,9 +290,15 @@ def _list_facts(resolution: Resolution, configuration: Configuration, racks: Rac
     )
 
 
-def _build_model(configuration: Configuration, values: Mapping[str, Resolved], racks: Racks | None) -> Model:
-    nodes = choose_size(configuration)
-    settings: dict[str, Any] = {**configuration.chaos_settings, **configuration.model_settings}
+def _build_model(
+    configuration: Configuration,
+    values: Mapping[str, Resolved],
+    placement: Placement,
+    passed: Sequence[Value],
+) -> Model:
+    nodes = placement.nodes
+    settings: dict[str, Any] = {each.name: each.text for each in passed} | placement.settings
+    settings |= {**configuration.chaos_settings, **configuration.model_settings}
     del settings[OFFSET_RESET]
     # Kafka would not create these topics with more replicas than brokers. A run must still start.
     settings |= {name: str(min(int(values[name]), nodes)) for name in _INTERNAL}

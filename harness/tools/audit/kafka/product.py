@@ -18,6 +18,7 @@ from .config.advice import ADVICE
 from .config.defaults import ELR, find_any_definition
 from .config.formats.log_blocks import MARKER
 from .config.snapshot import Snapshot, SnapshotSource
+from .deployment import list_targets
 from .explanations import UNTESTED_OPERATIONS
 from .limits import FRESH_RECORDS, NO_LAG, ROOM_IN_BUFFER, SUBSCRIBED
 from .risks import RISKS
@@ -51,6 +52,11 @@ def _load(files: ReadOptions, target: Target) -> KafkaSubject:
     return KafkaSubject(replace(files, overrides=overrides), target.system, target.backend, extra, sources)
 
 
+def _has_setting(name: str) -> bool:
+    rule = find_any_definition(name)
+    return name in (KAFKA_VERSION, ELR) or bool(rule and rule.use != "context" and list_targets(rule))
+
+
 def _explain_loss(configuration: Configuration, failures: Collection[str]) -> Advice | None:
     if configuration.brokers > 1 or "lost-disk" not in failures:
         return None
@@ -67,7 +73,7 @@ KAFKA = Product(
     systems={BUNDLED: "the bundled Kafka-compatible broker", APACHE: "Apache Kafka"},
     load=_load,
     real_systems=(APACHE,),
-    has_setting=lambda name: name in (KAFKA_VERSION, ELR) or find_any_definition(name),
+    has_setting=_has_setting,
     is_log=MARKER.search,
     take_snapshot=lambda bootstrap, login, files: live_cluster.take_snapshot(bootstrap, login, files.topic),
     detect_snapshot=lambda snapshot: (BUNDLED, None) if isinstance(snapshot, Snapshot) else None,

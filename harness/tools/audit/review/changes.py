@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Literal, NamedTuple
@@ -10,7 +9,7 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from ....api.text.masking import MASK
-from ..experiments.deployment import Deployment, Topic, Value
+from ..experiments.deployment import Deployment, Topic, Value, drop_line_numbers
 from ..model import Origin, Unresolved
 
 Status = Literal["not-tested", "tested", "accepted", "ignored"]
@@ -29,7 +28,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """Where the new value comes from."""
     status: Status = "tested"
     reason: str = ""
-    """Why it was ignored, or not tested."""
+    """Why it was ignored or not tested, or which other value was tested."""
     follows: str = ""
     """The changed setting that implies this change."""
     removed: Origin | None = None
@@ -87,6 +86,7 @@ def describe_edit(edit: Edit, others: Collection[str]) -> Change:
         before=_show(texts[0]),
         after=_show(texts[1]),
         origin=new.origin,
+        reason=new.reason if new.name.endswith(".ms") else "",
         follows=next((cause for cause in causes if cause in others), ""),
         removed=old.origin if old.origin.file and not new.origin.file else None,
     )
@@ -123,7 +123,7 @@ def compare_places(before: Deployment, after: Deployment) -> list[Unresolved]:
     def index(deployment: Deployment) -> dict[tuple[str, bytes], Unresolved]:
         # A problem can quote the numbers of other lines, which move.
         return {
-            (_drop_line_numbers(item.problem), deployment.places[item.origin]): item
+            (drop_line_numbers(item.problem), deployment.places[item.origin]): item
             for item in deployment.configuration.unresolved
         }
 
@@ -135,12 +135,8 @@ def compare_places(before: Deployment, after: Deployment) -> list[Unresolved]:
 
 
 def list_new_warnings(before: Deployment, after: Deployment) -> list[str]:
-    known = {_drop_line_numbers(text) for text in before.configuration.warnings}
-    return [text for text in after.configuration.warnings if _drop_line_numbers(text) not in known]
-
-
-def _drop_line_numbers(text: str) -> str:
-    return re.sub(r":\d+", "", text)
+    known = {drop_line_numbers(text) for text in before.configuration.warnings}
+    return [text for text in after.configuration.warnings if drop_line_numbers(text) not in known]
 
 
 def _subtract(values: Sequence[Value], others: Sequence[Value]) -> list[Value]:

@@ -75,8 +75,8 @@ class Directory:
     """A copy of the current directory, or of one that contains the files."""
 
     def __init__(self, name: str, paths: Sequence[Path]) -> None:
-        self.name = name
         self._copy = copy = Path(name).resolve()
+        self.name = copy.name or name
         common = Path(os.path.commonpath([path.parent for path in paths]))
         folders = dict.fromkeys([Path.cwd(), *(path.parent for path in paths), common, *common.parents])
         if copy in (common, Path.cwd()) and all(path.is_relative_to(copy) for path in paths):

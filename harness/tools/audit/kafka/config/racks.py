@@ -20,6 +20,8 @@ class Racks(NamedTuple):
     placed: Mapping[str, tuple[int, int]]
     """For each topic whose placement is known, its fewest replicas and the most that share a rack."""
     uses_zookeeper: bool = False
+    names: tuple[str, ...] = ()
+    """Those that the inputs show, with the largest rack first."""
 
     @property
     def number(self) -> int:
@@ -66,16 +68,17 @@ def read_racks(files: Files, brokers: int, given: int | None) -> Racks | None:
             unnumbered.append(node["broker.rack"])
     # A file without an ID can only repeat what a cluster has reported.
     is_reported = any(document.racks for document in files.documents)
-    sizes = [*Counter([*by_broker.values(), *([] if is_reported else unnumbered)]).values()]
+    counts = Counter(sorted([*by_broker.values(), *([] if is_reported else unnumbered)]))
+    sizes, names = [*counts.values()], tuple(name for name, _ in counts.most_common())
     uses_zookeeper = files.find_zookeeper() is not None
     if given and (given != len(sizes) or sum(sizes) < brokers):
         known = sizes if len(sizes) <= given else []
         return Racks(_add_brokers(known, brokers, given), "given", {}, uses_zookeeper)
     if sum(sizes) < brokers:
         evidence = "assumed, because the inputs do not show the rack of every broker"
-        return Racks(_add_brokers(sizes, brokers, USUAL_RACKS), evidence, {}, uses_zookeeper)
+        return Racks(_add_brokers(sizes, brokers, USUAL_RACKS), evidence, {}, uses_zookeeper, names)
     placed = _find_placements(files, by_broker)
-    return Racks(tuple(sorted(sizes)), "as the inputs name them", placed, uses_zookeeper)
+    return Racks(tuple(sorted(sizes)), "as the inputs name them", placed, uses_zookeeper, names)
 
 
 def _add_brokers(known: Sequence[int], brokers: int, racks: int) -> tuple[int, ...]:

@@ -20,6 +20,7 @@ from .levels import LOCAL_DATA_CENTER, find_mention, make_ambiguity, read_level
 
 _PROPERTY = re.compile(r"(?P<prefix>spring\.(?:data\.)?cassandra)\.(?P<name>.+)")
 SCHEMA_ACTION = "schema_action"
+INACTIVE_PROFILE = "this setting belongs to a Spring profile that is not active (--profile)"
 _LEVEL_NAME = "request.consistency"
 _LEVEL_KEYS = (
     ("spring.cassandra", _LEVEL_NAME),
@@ -88,7 +89,7 @@ def _read_entries(
 ) -> list[Entry]:
     entry = Entry("client", each.key, each.value, each.origin, each.key, each)
     if not is_active:
-        entry.ignored = "this setting belongs to a Spring profile that is not active (--profile)"
+        entry.ignored = INACTIVE_PROFILE
     elif key in _LEVEL_KEYS and each.value.strip():
         variable = re.sub(r"[.-]", "_", each.key).upper()
         if variable in profiles.variables:

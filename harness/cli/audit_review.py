@@ -1,0 +1,82 @@
+"""`chaos audit --against`: compare configuration files with their earlier version."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+
+import click
+
+from ...reports.junit import STATUSES, Case
+from ...reports.tools.review import build_review_account, format_review
+from ..api.errors import UserError
+from ..campaign.decision import EXIT_CODES
+from ..campaign.engine import Budget
+from ..campaign.exit_codes import INTERRUPTED, VALID
+from ..run.stored import store
+from ..tools.audit.request import AuditRequest
+from ..tools.audit.review.run import Review, ReviewResult, Study
+from .series_options import SeriesOptions
+from .study import run_comparison
+from .study_output import write_study_page
+
+
+def review_files(
+    request: AuditRequest, against: str, series: SeriesOptions, *, verbose: bool, dry_run: bool
+) -> int:
+    """Print the review of the files in `request`, and return the exit code."""
+    review, budget = Review(request, against), Budget(series.budget_s)
+    if dry_run:
+        result = review.conclude({})
+    else:
+        result = run_review(review, series.out, series.jobs, quiet=series.as_json, budget=budget)
+
+    account = build_review_account(result, verbose=verbose or dry_run)
+    case = Case(
+        "review", against, STATUSES[result.verdict], account.answer, account.outcome, format_review(account)
+    )
+    series.write_junit("chaos audit", [case])
+    if series.as_json:
+        click.echo(store.encode_pretty_json(result).decode(), nl=False)
+    else:
+        click.echo(format_review(account, colour=sys.stdout.isatty() and not os.environ.get("NO_COLOR")))
+    if result.interrupted and not budget.is_exhausted:
+        return INTERRUPTED
+    return VALID if dry_run else EXIT_CODES[result.verdict]
+
+
+def run_review(
+    review: Review, out: Path, jobs: int | None, *, quiet: bool, budget: Budget | None = None
+) -> ReviewResult:
+    """Run the comparisons of a review under `out`, showing progress unless `quiet` is set."""
+    finished = {}
+    for key, plan in review.plans.items():
+        _keep_out_of_git(out)
+        finished[key] = results = run_comparison(plan.matrix, root=out, jobs=jobs, quiet=quiet, budget=budget)
+        if results.is_interrupted:
+            break
+
+    studies = {
+        key: Study(
+            topics=review.plans[key].topics, comparison=each.comparison, runs=each.runs, page=str(each.page)
+        )
+        for key, each in finished.items()
+    }
+    result = review.conclude(studies, interrupted=any(each.is_interrupted for each in finished.values()))
+    for each in finished.values():
+        write_study_page(each, build_review_account(result).headline)
+    return result
+
+
+def _keep_out_of_git(out: Path) -> None:
+    """Create the directory of the runs so that git ignores it, as pytest does with its cache."""
+    try:
+        out.mkdir(parents=True)
+        (out / ".gitignore").write_text("*\n")
+    except FileExistsError:
+        pass
+    except OSError as error:
+        raise UserError(
+            f"cannot write to {out}: {error.strerror}: choose another directory with --out"
+        ) from None

@@ -1,0 +1,369 @@
+"""The changed settings, risks and limits of a review, and its verdict. Given results replace the runs."""
+
+import json
+import shlex
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from chaos_harness.harness.campaign.sweep.comparison import Comparison, Difference
+from chaos_harness.harness.tools.audit.model import ReadOptions
+from chaos_harness.harness.tools.audit.request import AuditRequest
+from chaos_harness.harness.tools.audit.review.run import Review, Study
+from chaos_harness.reports.tools.review import build_review_account, format_review
+from tests.command_line import invoke
+from tests.seeds import examples
+
+SERVER = "default.replication.factor=3\nmin.insync.replicas=2\n"
+LABELS = ("old", "this change")
+TOPIC = """apiVersion: kafka.strimzi.io/v1
+kind: KafkaTopic
+metadata: {{name: {}}}
+spec: {{replicas: {}, config: {{{}}}}}
+---
+"""
+SCHEMA = (
+    "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'dc1': 3}};\n"
+    "CREATE TABLE k.a (id int PRIMARY KEY);\nCREATE TABLE k.b (id int PRIMARY KEY) WITH {};\n"
+)
+NODE = """services:
+  kafka:
+    image: apache/kafka:4.1.0
+    environment: {{KAFKA_NODE_ID: 1}}
+    command:
+      - start.sh
+      - {}
+  web:
+    image: {}
+"""
+
+
+@pytest.fixture(autouse=True)
+def _work_in_temporary_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def prepare(before, after, tolerate=(), **options):
+    """A text stands for further lines of `server.properties`."""
+    for folder, files in (("old", before), (".", after)):
+        Path(folder).mkdir(exist_ok=True)
+        files = {"server.properties": SERVER + files} if isinstance(files, str) else files
+        for name, text in files.items():
+            Path(folder, name).write_text(text)
+    return Review(AuditRequest(files=ReadOptions(tuple(files), **options), tolerate=tolerate), "old")
+
+
+def conclude(review, **fields):
+    comparison = Comparison(labels=LABELS, **fields)
+    return review.conclude(
+        {k: Study(topics=p.topics, comparison=comparison) for k, p in review.plans.items()}
+    )
+
+
+def show(result):
+    return " ".join(format_review(build_review_account(result)).split())
+
+
+def get_statuses(result):
+    return {change.name: change.status for change in result.changes}
+
+
+def produce(text):
+    return {"server.properties": SERVER, "producer.properties": text}
+
+
+def differ(kind, change, worst="this change", **fields):
+    texts = ("nothing", "something")
+    return Difference(
+        failure="leader cut off",
+        when="when it is cut off",
+        effect="harms",
+        kind=kind,
+        change=change,
+        worst=worst,
+        texts=texts,
+        **fields,
+    )
+
+
+def test_a_change_has_its_line_and_what_follows_from_it():
+    text = show(conclude(prepare(produce("acks=all"), produce("# faster\nacks=1"))))
+    assert "acks all -> 1 producer.properties:2 enable.idempotence true -> false follows from acks" in text
+
+
+def test_a_removed_line_has_its_earlier_place():
+    text = show(conclude(prepare({"server.properties": SERVER}, {"server.properties": SERVER.split()[0]})))
+    assert "min.insync.replicas 2 -> 1 removed from server.properties:2" in text
+
+
+@pytest.mark.parametrize(
+    ("fields", "verdict"),
+    [
+        ({}, "valid"),
+        ({"differences": (differ("loss", "worse"),)}, "invalid"),
+        ({"differences": (differ("anomaly", "worse"),)}, "invalid"),
+        ({"differences": (differ("loss", "better", "old"),)}, "valid"),
+        ({"differences": (differ("stop", "worse", blocks=True),)}, "invalid"),
+        ({"differences": (differ("stop", "worse"),)}, "valid"),
+        ({"differences": (differ("stop", "better", "old", blocks=True),)}, "valid"),
+        ({"differences": (differ("loss", "unclear"),)}, "unknown"),
+        ({"differences": (differ("loss", "unclear", "old"),)}, "valid"),
+        ({"doubts": ("a run was inconclusive",)}, "unknown"),
+        ({"untested": {"replica.lag.time.max.ms": "no follower lags"}}, "unknown"),
+    ],
+)
+def test_only_a_loss_or_a_lasting_stop_fails(fields, verdict):
+    assert conclude(prepare("", "replica.lag.time.max.ms=10000"), **fields).verdict == verdict
+
+
+def test_runs_that_were_not_made_do_not_pass():
+    assert prepare("", "replica.lag.time.max.ms=10000").conclude({}).verdict == "unknown"
+
+
+SETTINGS = ["log.retention.hours=24", "num.io.threads=8", "log.flush.interval.ms=10", *SERVER.split()]
+
+
+@examples(60)
+@given(
+    st.permutations(SETTINGS),
+    st.sampled_from(["=", " = ", ": "]),
+    st.sampled_from(["\n", "\r\n", "\n\n# x\n"]),
+)
+def test_the_layout_of_a_file_changes_nothing(lines, equals, newline):
+    after = newline.join(lines).replace("=", equals)
+    review = prepare({"server.properties": "\n".join(SETTINGS)}, {"server.properties": after})
+    assert (review.plans, conclude(review).changes, conclude(review).verdict) == ({}, (), "valid")
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "statuses", "verdict"),
+    [
+        ("log.retention.hours=1", "log.retention.minutes=60", {}, "valid"),
+        ("", "unclean.leader.election.enable=false", {}, "valid"),
+        ("num.network.threads=3", "num.network.threads=8", {"num.network.threads": "ignored"}, "valid"),
+        ("", "log.flush.interval.ms=10", {"log.flush.interval.ms": "not-tested"}, "unknown"),
+        ("log.dirs=/a", "log.dirs=/b", {"log.dirs": "not-tested"}, "unknown"),
+        ("log.dirs=/a", "log.dirs=/tmp/b", {"log.dirs": "tested"}, "invalid"),
+        ("log.dirs=/tmp/a", "log.dirs=/b", {"log.dirs": "tested"}, "valid"),
+        ("", "log.retention.hours=6", {"log.retention.hours": "tested"}, "invalid"),
+        ("log.retention.hours=6", "", {"log.retention.hours": "tested"}, "valid"),
+        ("log.cleanup.policy=compact", "", {"log.cleanup.policy": "tested"}, "invalid"),
+        ("", "log.retention.bytes=1000000000", {"log.retention.bytes": "tested"}, "invalid"),
+        ("", "log.cleaner.delete.retention.ms=5", {"log.cleaner.delete.retention.ms": "ignored"}, "valid"),
+        ("", "log.retention.hours=${HOURS}", {"log.retention.hours": "not-tested"}, "unknown"),
+        # Both are too long for a run, which shortens them to the same value.
+        (
+            "replica.lag.time.max.ms=400000",
+            "replica.lag.time.max.ms=900000",
+            {"replica.lag.time.max.ms": "not-tested"},
+            "unknown",
+        ),
+    ],
+)
+def test_changes_that_need_no_run(before, after, statuses, verdict):
+    review = prepare(before, after)
+    result = conclude(review)
+    assert (review.plans, get_statuses(result), result.verdict) == ({}, statuses, verdict)
+
+
+@pytest.mark.parametrize(
+    ("need", "verdict"), [("consumer-away=5h", "valid"), ("consumer-away=7h", "invalid")]
+)
+def test_a_shorter_limit_passes_if_it_allows_the_stated_absence(need, verdict):
+    result = conclude(prepare("", "log.retention.hours=6", tolerate=(need,)))
+    assert result.verdict == verdict and "worse a consumer may be away 7 days 6 hours" in show(result)
+
+
+def test_a_risk_of_a_second_replica_is_not_added_by_it():
+    one = {"server.properties": "unclean.leader.election.enable=true\n"}
+    three = {"server.properties": one["server.properties"] + SERVER}
+    for versions in ((one, three), (three, one)):
+        assert conclude(prepare(*versions, kafka_version="3.9")).exposures == ()
+    names = [each.name for each in conclude(prepare("", three, kafka_version="3.9")).exposures if each.fails]
+    assert names == ["unclean-election"]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (produce("acks=all"), produce("acks=1")),
+        ("", "log.retention.hours=6\nlog.flush.interval.ms=10\nlog.dirs=/tmp/k"),
+        ("", "log.cleanup.policy=compact,delete"),
+        ("", "custom.plugin.setting=abc def"),
+    ],
+)
+def test_the_printed_options_accept_the_change(before, after):
+    result = conclude(prepare(before, after), differences=(differ("loss", "worse"),))
+    (step,) = (line.text for line in build_review_account(result).lines if line.label == "next")
+    options = shlex.split(step[step.index("--accept") :])
+    done = invoke("audit", *sorted(Path().glob("*.properties")), "--against", "old", *options)
+    assert (result.verdict != "valid", done.exit_code) == (True, 0), done.output
+
+
+def test_an_accepted_change_covers_no_other_value_and_no_other_setting():
+    assert prepare(produce("acks=all"), produce("acks=0"), accepted=("acks=1",)).plans
+    review = prepare(produce("acks=all"), produce("acks=1\nretries=0"), accepted=("acks=1",))
+    assert get_statuses(conclude(review)) == {
+        "acks": "accepted",
+        "retries": "tested",
+        "enable.idempotence": "accepted",
+    }
+    (plan,) = review.plans.values()
+    old, new = ({**plan.matrix.settings, **row.settings} for row in plan.matrix.rows)
+    assert {name for name in new if old[name] != new[name]} == {"retries"}
+
+
+def test_an_accepted_risk_accepts_its_setting():
+    review = prepare("", "unclean.leader.election.enable=true", accepted=("unclean-election",))
+    assert (review.plans, conclude(review).verdict) == ({}, "valid")
+
+
+def test_no_secret_is_printed():
+    lines = (
+        "acks=all\nssl.key.password={0}\nsasl.jaas.config=M required password='{0}';\n"
+        "plugin.auth={0}\ntransactional.id=token-{0}"
+    )
+    prepare(produce(lines.format("first-hunter2")), produce(lines.format("second-hunter2")))
+    for options in ((), ("--verbose",), ("--json",), ("--junit", "junit.xml")):
+        output = invoke(
+            "audit", "server.properties", "producer.properties", "--against", "old", *options
+        ).output
+        assert "ssl.key.password" in output and "plugin.auth" in output and "hunter2" not in output
+    assert "hunter2" not in Path("junit.xml").read_text()
+
+
+def test_a_weaker_program_does_not_hide_the_change_of_another():
+    weak = {"a-producer.properties": "acks=0"}
+    result = conclude(
+        prepare(weak | {"producer.properties": "acks=all"}, weak | {"producer.properties": "acks=1"})
+    )
+    assert (result.verdict, get_statuses(result)) == ("unknown", {"acks": "not-tested"})
+
+
+def test_each_topic_is_compared_with_its_own_earlier_version():
+    def write(replicas, config):
+        return {
+            "topics.yaml": TOPIC.format("logs", 1, "")
+            + TOPIC.format("orders", replicas, config)
+            + TOPIC.format("bills", 3, "")
+        }
+
+    review = prepare(write(3, ""), write(2, "retention.ms: 7200000"))
+    assert [plan.topics for plan in review.plans.values()] == [("orders",)]
+    text = show(conclude(review))
+    assert "replication.factor (orders) 3 -> 2" in text and "away (orders) 7 days 2 hours" in text
+
+
+@pytest.mark.parametrize(("replicas", "runs"), [(3, 0), (1, 1)])
+def test_a_new_topic_is_compared_with_the_weakest(replicas, runs):
+    before = TOPIC.format("orders", 3, "")
+    review = prepare({"t.yaml": before}, {"t.yaml": before + TOPIC.format("new", replicas, "")})
+    assert (len(review.plans), conclude(review).new_topics) == (runs, {"new": "orders"})
+
+
+@pytest.mark.parametrize(
+    ("argument", "image", "verdict"), [("other.sh", "a", "unknown"), ("run.sh", "b", "valid")]
+)
+def test_a_change_within_an_unread_statement_is_not_tested(argument, image, verdict):
+    result = conclude(
+        prepare({"compose.yaml": NODE.format("run.sh", "a")}, {"compose.yaml": NODE.format(argument, image)})
+    )
+    assert result.verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "said", "verdict"),
+    [
+        (
+            "comment = 'a'",
+            "gc_grace_seconds = 21600",
+            "repairs may be apart (k.b) 10 days 6 hours",
+            "invalid",
+        ),
+        ("comment = 'a'", "comment = 'b'", "ignored comment", "valid"),
+        ("compaction = {'class': 'A'}", "compaction = {'class': 'B'}", "not tested compaction", "unknown"),
+        (
+            "compaction = {'class': 'A', 'n': 1}",
+            "compaction={'n':1,\n'class':'A'}",
+            "only the layout",
+            "valid",
+        ),
+    ],
+)
+def test_tables_of_cassandra(before, after, said, verdict):
+    review = prepare({"schema.cql": SCHEMA.format(before)}, {"schema.cql": SCHEMA.format(after)})
+    result = conclude(review)
+    assert (review.plans, result.verdict) == ({}, verdict) and said in show(result)
+
+
+def test_a_nested_key_of_a_node_is_compared():
+    node = "commitlog_sync: batch\nhints_policy:\n  - parameters: {{n: {}}}\n"
+    result = conclude(prepare({"cassandra.yaml": node.format(1)}, {"cassandra.yaml": node.format(2)}))
+    assert get_statuses(result) == {"hints_policy": "not-tested"}
+
+
+def test_a_suite_reviews_each_audit_with_the_earlier_entry(repository):
+    entry = '[[audits]]\nname = "prod"\nfiles = {}\n'
+    files = {"server.properties": SERVER, "topic.properties": "retention.ms=-1\n"}
+    repository.commit(files | {"chaos.toml": entry.format(list(files))})
+    repository.write({"chaos.toml": entry.format(["server.properties"])})
+    done = invoke("ci", "--against", "main", "--summary", "summary.md")
+    assert done.exit_code == 1, done.output
+    assert "| worse | a consumer may be away | no limit | 7 days |" in Path("summary.md").read_text()
+
+    repository.write(
+        {"chaos.toml": entry.format(["server.properties"]) + 'accept = ["retention.ms=604800000"]'}
+    )
+    done = invoke("ci", "--against", "main", "--json")
+    assert [test["outcome"] for test in json.loads(done.stdout)["tests"]] == ["passed"]
+
+
+def write_brokers(racks, roles="broker"):
+    voters = f"process.roles={roles}\ncontroller.quorum.voters=1@a:1,2@b:1,3@c:1"
+    return {
+        f"server-{number}.properties": f"{SERVER}{voters}\nnode.id={number}\nbroker.rack={rack}"
+        for number, rack in enumerate(racks, 1)
+    }
+
+
+def list_differing(review):
+    (plan,) = review.plans.values()
+    old, new = (row.settings for row in plan.matrix.rows)
+    return {name: (old.get(name), new.get(name)) for name in {*old, *new}}
+
+
+def test_the_runs_have_the_racks_and_the_controllers_of_the_files():
+    review = prepare(write_brokers("xyz"), write_brokers("yzz", "broker,controller"))
+    assert list_differing(review) == {
+        "broker.rack": ("1,2,3", "1,1,2"),
+        "controller.colocated": ("false", "true"),
+    }
+
+
+def test_other_names_for_the_same_racks_change_nothing():
+    assert conclude(prepare(write_brokers("xxy"), write_brokers("baa"))).changes == ()
+
+
+def test_a_consumer_is_in_the_rack_that_it_names():
+    def write(rack, interval):
+        keys = (f"properties.client.rack={rack}", f"auto-commit-interval={interval}")
+        consumer = "\n".join(f"spring.kafka.consumer.{key}" for key in keys)
+        return write_brokers("xyy") | {"application.properties": consumer}
+
+    differing = list_differing(prepare(write("y", "5s"), write("x", "1s")))
+    assert differing == {"client.rack": ("1", "2"), "auto.commit.interval.ms": ("5000", "1000")}
+
+
+def test_a_setting_of_an_inactive_profile_is_not_tested_even_if_another_profile_has_it():
+    text = "spring.profiles.active: a\nspring.kafka.producer.acks: 1\n---\nspring.profiles: b\n"
+    result = conclude(
+        prepare({"application.yml": text}, {"application.yml": f"{text}spring.kafka.producer.acks: 1"})
+    )
+    assert result.verdict == "unknown" and "profile that is not active" in show(result)
+
+
+def test_a_timeout_that_the_runs_shorten_says_so():
+    text = show(conclude(prepare("", "replica.lag.time.max.ms=900000")))
+    assert "30000 -> 900000 server.properties:3 (the runs use 300000)" in text
