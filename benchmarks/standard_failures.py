@@ -29,6 +29,7 @@ from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored import store
 from chaos_harness.harness.tools.translation.agreement import compare_runs, measure_start_s
 from chaos_harness.harness.tools.translation.confirmation import plan_confirmation
+from chaos_harness.harness.tools.translation.settings import align_timers
 
 MANUAL = runpy.run_path(str(ROOT / "docs/reference/standard_failures.py"))
 LOAD_FILE = "mean-load.txt"
@@ -62,7 +63,7 @@ def find_calm_run(directory: Path) -> Path | None:
 def compare(workload: str, failure: str, folder: Path) -> object:
     """Return the record of one failure, with the measures and the model of the installed version."""
     spec = replace_spec_fields(store.read_run_spec(folder / MODEL_LINK), chaos_version="")
-    model = execute_spec(spec, root=None)
+    model = execute_spec(align_timers(spec), root=None)
     assert model.history is not None and model.result.impact is not None
     command = [sys.executable, "-m", "chaos_harness", "check", str(folder), "--json"]
     [real] = msgspec.json.decode(subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout)["runs"]

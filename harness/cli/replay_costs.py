@@ -10,6 +10,7 @@ import click
 import msgspec
 
 from ...reports.tools.agreement import describe_agreement, format_comparisons
+from ..api.config.timer_phases import TIMER_PHASE
 from ..api.errors import UserError
 from ..api.history.history import History
 from ..api.impact import Impact
@@ -20,12 +21,13 @@ from ..campaign.expected_results import compute_exit_code, decide_summary
 from ..campaign.runs import RunLine, summarize_run
 from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.tally import summarize_runs
+from ..run.execution.execute import execute_spec
 from ..run.outcome import load_stored_run_outcome
 from ..run.planning.plan import Plan, resolve_plan
 from ..run.stored import store
 from ..tools.translation.agreement import Comparison, compare_runs, describe_start_times
 from ..tools.translation.confirmation import Confirmation, plan_confirmation
-from ..tools.translation.settings import describe_changes, name_release
+from ..tools.translation.settings import align_timers, describe_changes, name_release
 from .options import is_verbose
 from .output import format_summary_json, print_run_summary
 from .series_options import SeriesOptions
@@ -49,7 +51,8 @@ def replay_costs(
 ) -> int:
     """Repeat a stored run `repeat` times on `system`, and return the exit code of those runs."""
     confirmation = plan_confirmation(folder, plan, system=system, backend=backend, overrides=overrides)
-    if (model := read_measured(folder)) is None:
+    model = simulate_model(plan.spec) if TIMER_PHASE.read(plan.spec.config) else read_measured(folder)
+    if model is None:
         raise UserError(
             f"{folder} has no measured outages: create a run with them by `chaos replay {folder}`"
         )
@@ -70,11 +73,24 @@ def replay_costs(
     return compute_exit_code(summary, limits=plan.spec.limits)
 
 
+def simulate_model(spec: Spec) -> Measured | None:
+    """Return what a new real cluster should show in this simulation, or None if it measured nothing."""
+    outcome = execute_spec(align_timers(spec), root=None)
+    if outcome.history is None or not outcome.result.impact or outcome.result.interrupted:
+        return None
+    return Measured(outcome.history, outcome.result.impact)
+
+
 def _describe_confirmation(confirmation: Confirmation, plan: Plan) -> Iterator[tuple[str, str]]:
     releases = plan.system.releases
     if releases is not None and plan.system.get_release(plan.spec.config) is None:
         option = f"--set {releases.setting}={releases.newest}"
         yield "model", f"the run modelled no release, so it lacks the known flaws that {option} adds"
+    if TIMER_PHASE.read(plan.spec.config):
+        yield (
+            "model",
+            f"its figures are for {TIMER_PHASE.name}=false, as a new cluster's timers start together",
+        )
     yield from (("simulated", substitution.describe()) for substitution in confirmation.substitutions)
     yield from describe_changes(confirmation.dropped, confirmation.added if is_verbose() else {})
 

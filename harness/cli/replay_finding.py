@@ -26,7 +26,6 @@ from ..campaign.runs import Finding, RunLine, group_anomalies_by_name
 from ..campaign.shrink.case import replace_spec_fields
 from ..campaign.shrink.search import RUNS_PER_PROCESS
 from ..campaign.tally import summarize_runs
-from ..run.execution.execute import execute_spec
 from ..run.outcome import load_stored_run_outcome
 from ..run.planning.plan import Plan
 from ..run.stored import store
@@ -36,7 +35,7 @@ from ..tools.translation.search import Translation, Translator
 from ..tools.translation.settings import build_simulation, describe_changes, name_release
 from .output import format_summary_json
 from .progress import Progress
-from .replay_costs import Measured, print_comparisons, run_on_real_system
+from .replay_costs import print_comparisons, run_on_real_system, simulate_model
 from .series_options import SeriesOptions
 
 DEFAULT_BUDGET_S = 600
@@ -132,10 +131,8 @@ def _compare_costs(
         time_limit_ms=test.time_limit_ms,
         rate=test.rate,
     )
-    outcome = execute_spec(simulation, root=None)
-    if outcome.history is None or not outcome.result.impact:
+    if (model := simulate_model(simulation)) is None:
         return []
-    model = Measured(outcome.history, outcome.result.impact)
     return print_comparisons(model, runs, range(len(test.schedule.faults)), name_release(plan), series)
 
 

@@ -140,6 +140,26 @@ def test_a_valid_run_without_a_release_gets_both_columns(tmp_path, slow_kafka):
     assert invoke("replay", run, "--system", "kafka", "--anomaly", "lost-write").exit_code == 2
 
 
+@pytest.mark.long
+def test_shifted_timers_do_not_make_the_figures_differ(tmp_path, slow_kafka):
+    follower = {"selector": "successor(orders/0)", "params": {"to": "leader(orders/0)"}}
+    cut = CUT | follower | {"at_ms": 1500, "duration_ms": 8000}
+    (tmp_path / "faults.json").write_text(json.dumps({"faults": [cut]}))
+    words = ["test", "--schedule", tmp_path / "faults.json", "--out", tmp_path, "--json"]
+    words += shlex.split("--workload produce --time-limit 10 --rate 5 --set replica.lag.time.max.ms=4000")
+
+    def measure(is_shifted):
+        [run] = json.loads(invoke(*words, "--set", f"timers.random.phase={is_shifted}").stdout)["runs"]
+        return run["impact"]["writes"]["longest_s"]
+
+    aligned_s, shifted_s = measure(False), measure(True)
+    assert abs(aligned_s - shifted_s) > 0.2
+    result = invoke("replay", tmp_path / "latest", "--system", "kafka", "--out", tmp_path, "--json")
+    [rows] = json.loads(result.stdout)["replay"]["comparisons"]
+    [writes] = [row for row in rows if row["measure"] == "writes stopped"]
+    assert writes["model"][0] == pytest.approx(aligned_s, abs=0.1) and writes["agrees"] == "yes"
+
+
 @pytest.mark.campaign
 def test_a_finding_gets_both_columns_before_its_outcome(finding, tmp_path, slow_kafka):
     result = invoke("replay", finding[0], "--system", "kafka", "--jobs", 1, "--out", tmp_path)

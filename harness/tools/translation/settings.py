@@ -12,6 +12,7 @@ import msgspec
 from ...api import registry
 from ...api.bugs.releases import ModelledRun
 from ...api.config.profiles import merge_profile_with_user_settings
+from ...api.config.timer_phases import TIMER_PHASE
 from ...api.errors import UserError
 from ...api.failures import FLAW
 from ...api.front_end import find_front_end
@@ -56,6 +57,16 @@ def build_simulation(plan: Plan, real: System) -> Spec:
     return replace_spec_fields(
         spec, nemesis="none", episodes="", schedule=Schedule(), profile="", settings=settings, accept=accept
     )
+
+
+def align_timers(spec: Spec) -> Spec:
+    """Return the simulation whose figures a new real cluster should have, whose timers start with it.
+
+    With shifted timers, a figure is another point of its range, and would differ by chance.
+    """
+    if not TIMER_PHASE.read(resolve_plan(spec).spec.config):
+        return spec
+    return replace_spec_fields(spec, settings={**spec.settings, TIMER_PHASE.name: False})
 
 
 def build_real_test(
