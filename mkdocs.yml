@@ -62,6 +62,7 @@ nav:
       - pytest and Python: guides/python.md
   - Study a setting:
       - Compare settings: guides/sweeps.md
+      - Survive the loss of a zone: guides/zones.md
       - Loss, outages and latency: reference/measures.md
       - Standard trade-offs: reference/studies.md
       - Which settings lose data: reference/hazards.md

@@ -467,7 +467,7 @@ The coordinator of a transactional ID or of a consumer group |
 | `replicas(KEY)`, `owner(KEY)`, `outside(KEY)` | \
 In the quorum store: the nodes that store a key, its first owner, or the nodes without a copy |
 | `datacenter(dc1)`, `rack(dc1/a)`, `rack(a)` | \
-In the quorum store: the nodes that `ring.locations` puts there |
+The nodes that `ring.locations` puts there, or for Kafka `broker.rack` and `controller.rack` |
 | `leader(KEY)` | In the quorum store with consensus enabled: the leader of the key's range |
 | `spares` | The nodes that are not currently members of the cluster |
 | `services`, or a service's name | The [services of an adapter](adapter-start.md#services) |

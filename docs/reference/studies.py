@@ -80,7 +80,8 @@ These differences remain:
 - `offsets.topic.num.partitions` and `transaction.state.log.num.partitions` are 4, and not 50, which saves
   CPU time. `auto.create.topics.enable` is off, and a poll returns fewer than Kafka's 500 records,
   except in `eos`.
-- Kafka returns leadership to the preferred replica every 300 s. The model never does.
+- Kafka returns leadership to the preferred replica every 300 s. The model does so only with
+  `auto.leader.rebalance.enable=true`, as in the failure `maintenance`.
 - The store places tokens by a hash. Cassandra's shipped file allocates its 16 tokens, which balances the load
   better: with eight nodes and three replicas, its allocator gives the fullest node 1.015 times the mean.
 - The store keeps `QUORUM` for reads and writes, where Cassandra's drivers use `LOCAL_ONE`. Its clients wait

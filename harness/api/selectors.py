@@ -159,6 +159,9 @@ class _Parser:
         word = match.group()
         while word not in known and "-" in word:
             word = word.rpartition("-")[0]
+        if word in SITES and word not in known:
+            setting = "broker.rack or ring.locations" if word == "rack" else "ring.locations"
+            raise UserError(f"selector '{self.text}': no node has a {word}: set {setting}")
         if word not in known:
             raise UserError(
                 f"selector '{self.text}': {make_unknown_name_error('selector', match.group(), known)}"

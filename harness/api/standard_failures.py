@@ -51,6 +51,10 @@ class StandardFailure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Settings that replace even those of the user."""
     is_timed: bool = True
     """False if its outages mean nothing, as when the clocks advance by days."""
+    zone: str = ""
+    """The zone that fails, which `name` and `when` call `zone NAME`."""
+    is_repeat: bool = False
+    """True if that zone is like an earlier one, so that its failure costs the same."""
 
 
 NO_FAULT = StandardFailure(

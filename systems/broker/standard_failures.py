@@ -17,6 +17,7 @@ from ...harness.api.standard_failures import (
 from ...harness.api.topology import Topology
 from .observation.view import list_voters
 from .timeouts import get_flush_period_ms
+from .zone_failures import aim_at_nearby_follower, list_zone_failures, make_maintenance
 
 RESTART_MS = 500
 BLACKOUT_MS = 5_000
@@ -49,6 +50,7 @@ def choose_workload(settings: Collection[str]) -> str:
 def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[StandardFailure]:
     for partition in topology.subjects.get("leader", ())[:1]:
         yield from _list_broker_failures(partition, topology, config)
+        yield from list_zone_failures(topology, config)
     yield from _list_coordinator_failures(topology, config)
     if topology.subjects.get("group-coordinator") and topology.parties.get("consumer"):
         is_transactional = bool(topology.subjects.get("coordinator"))
@@ -67,17 +69,19 @@ def _list_broker_failures(
     lag_ms = outlast(LAG_CHECK_FACTOR * config["replica.lag.time.max.ms"])
 
     yield make_failure("leader stopped", "when a broker is stopped cleanly", "stop", leader, down_ms)
+    yield make_maintenance(topology)
     yield make_failure("leader killed", "when a broker is killed", "kill", leader, down_ms)
     yield make_failure("leader cut off", "when the leader is cut off", "partition", leader, cut_ms)
     if config["replication.factor"] > 1:
+        cut_off, cut_from = aim_at_nearby_follower(topology, config) or (follower, leader)
         # A follower that is cut off from all nodes would also be the isolated leader of other partitions.
         yield make_failure(
             "follower cut off",
             "when a follower is cut off from its leader",
             "partition",
-            follower,
+            cut_off,
             lag_ms,
-            params={"to": leader},
+            params={"to": cut_from},
         )
     yield from _kill_several(partition, topology, config["replication.factor"], down_ms)
     yield _lose_lagging_leader(leader, lag_ms, down_ms)

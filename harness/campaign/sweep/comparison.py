@@ -247,6 +247,18 @@ def _describe_shared_harm(contrasts: Sequence[Contrast], trials: int) -> Iterato
             when = "under every failure" if len(whens) == trials > 2 else join_words(whens)
             yield f"Every configuration {what} {when}."
 
+    # Listed only among the failures that are the same, a zone that no row survives would look harmless.
+    fatal = [
+        each.trial.failure.when
+        for each in contrasts
+        if each.trial.failure.zone
+        and each.worst.kind == (Harm.STOP, "writes")
+        and each.is_shared
+        and all(effect and effect.is_endless for effect in each.by_row.values())
+    ]
+    if fatal:
+        yield f"Every configuration stops writes until healed {join_words(fatal)}."
+
 
 def _list_hazards(trials: Sequence[Trial], studied: Collection[str]) -> list[UnshownHazard]:
     """Return the anomalies that the studied settings permit but that no run showed, for the rows that the

@@ -19,6 +19,7 @@ from .absences import list_absences
 from .choice import add_equivalents, list_workloads
 from .failures import apply_failure, list_failures
 from .matrix import NO_FAULTS, Matrix, Row, cell_spec
+from .zones import pair_zones
 
 SEEDS_OF_UNSAFE_WORKLOAD = 3
 LONG_MS = 180_000
@@ -102,16 +103,21 @@ def choose_workloads(matrix: Matrix) -> list[str] | None:
 
 def _list_shared(specs: Mapping[str, Spec], workload: str, studied: set[str]) -> Iterator[tuple[str, _ByRow]]:
     """Yield the failures of one workload that every row can have. No `workload` means that of the test."""
-    declared: dict[str, _ByRow] = {}
-    orders = []
+    listed = {}
     for row, spec in specs.items():
         try:
-            failures = list_failures(apply_failure(spec, replace(NO_FAULT, workload=workload)), studied)
+            listed[row] = list_failures(apply_failure(spec, replace(NO_FAULT, workload=workload)), studied)
         except UserError as error:
             raise UserError(f"with {row}: {error}") from None
+
+    declared: dict[str, _ByRow] = {}
+    orders = []
+    for row, failures in pair_zones(listed).items():
         orders.append([failure.name for failure in failures])
         # A failure's own workload would leave out the settings for which another one was chosen.
-        is_usual = workload and workload == registry.load("systems", spec.system).choose_study_workload(())
+        is_usual = workload and workload == registry.load("systems", specs[row].system).choose_study_workload(
+            ()
+        )
         for failure in failures:
             own = failure.workload if is_usual and failure.workload else workload
             declared.setdefault(failure.name, {})[row] = replace(failure, workload=own)

@@ -17,6 +17,7 @@ from ...api.history.ops import AS_LEADER, Operation
 from ...api.logs import ReplicatedLog
 from ...api.scenarios import ScenarioResult
 from ...api.schedule import Fault
+from ...api.sites import SITES
 from ...faults.failovers import Failovers
 from ...faults.overtaking import Overtaking
 from ...faults.pacing import Wait
@@ -137,7 +138,8 @@ def describe_unknown_subjects(
     for selector in dict.fromkeys(str(op.value.get("selector")) for op in missed):
         for function, subject in re.findall(r"([a-z]+(?:-[a-z]+)*)\(\s*([^()\s]+)\s*\)", selector):
             if subjects.get(function) and subject not in subjects[function]:
-                error = make_unknown_name_error("partition or group", subject, subjects[function])
+                noun = function if function in SITES else "partition or group"
+                error = make_unknown_name_error(noun, subject, subjects[function])
                 yield f"untested   {selector} matched no node: {error}"
 
 

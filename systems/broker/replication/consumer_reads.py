@@ -1,6 +1,6 @@
 """What a consumer may read from a replica, whether it leads or follows.
 
-See docs/developers/rules.md, replication 6 and 9.
+See docs/developers/rules.md, replication 6 and 11.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Fetching from a follower (KIP-392; docs/developers/rules.md, replication 9).
+"""Fetching from a follower (KIP-392; docs/developers/rules.md, replication 11).
 
 Only the leader chooses a follower. The follower does not know whether it is in the ISR, so it serves what it
 has until the consumer returns to the leader.

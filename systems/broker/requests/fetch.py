@@ -1,6 +1,6 @@
 """Handler for Fetch, which followers use to replicate and consumers use to read.
 
-See docs/developers/rules.md, replication 4, 6 and 9, and transactions 6.
+See docs/developers/rules.md, replication 4, 6 and 11, and transactions 6.
 """
 
 from __future__ import annotations

@@ -24,6 +24,7 @@ from chaos_harness.harness.cli.output import describe_models
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.run.planning.plan import resolve_plan
+from chaos_harness.harness.run.stored.store import read_node_events
 from tests.command_line import invoke
 
 CLEANUP_INTERVAL = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
@@ -202,3 +203,43 @@ def test_a_bad_file_is_rejected(tmp_path, text, complaint):
     (tmp_path / "own.toml").write_text(text)
     done = invoke("study", tmp_path / "own.toml", "--out", tmp_path)
     assert done.exit_code == 2 and complaint in done.stderr
+
+
+def list_zone_targets(**keys):
+    """Return the selector that each row's failure has, for each lost zone."""
+    matrix = plan(workload="produce", nodes=4, **keys)
+    return {
+        name: [cell_spec(matrix, row, name, 0).schedule.faults[0].selector for row in matrix.rows]
+        for name in matrix.nemeses
+        if name.startswith("zone") and name.endswith("lost")
+    }
+
+
+@pytest.mark.parametrize(
+    ("racks", "settings", "lost"),
+    [
+        ("a+a+b+b", {}, {"a": "a", "b": "b"}),
+        ("a+a+b+b", {"kafka.controllers": 4}, {"a": "a"}),
+        ("a+a+b+b", {"kafka.controllers": 4, "client.rack": "b"}, {"a": "a", "b": "b"}),
+        ("a+a+b+b", {"controller.rack": "a,b,c"}, {"a": "a", "c": "c"}),
+        ("a+a+b+b,a+b+c+c", {}, {"a": "aa", "b": "bb", "b/c": "bc"}),
+        ("a+a+b+b,x+x+y+y", {}, {"a/x": "ax", "b/y": "by"}),
+    ],
+)
+@pytest.mark.long
+def test_a_study_loses_each_zone_that_can_differ(racks, settings, lost):
+    expected = {f"zone {name} lost": [f"rack({zone})" for zone in zones] for name, zones in lost.items()}
+    assert list_zone_targets(vary=f"broker.rack={racks}", settings=settings) == expected
+
+
+@pytest.mark.long
+def test_maintenance_restarts_each_broker_and_returns_its_partitions(tmp_path):
+    spec = Spec(workload="produce", rate=2, settings={"probe.interval.ms": 0})
+    [failure] = [each for each in list_failures(spec) if each.name == "maintenance"]
+    outcome = execute_spec(apply_failure(spec, failure), root=tmp_path)
+    stops = [op.value["targets"] for op in outcome.history.ops if (op.f, op.type) == ("stop", "ok")]
+    assert (outcome.result.verdict.value, stops) == ("valid", [["b1"], ["b2"], ["b3"]])
+
+    elections = [event.fields for event in read_node_events(outcome.folder) if event.kind == "leader-elected"]
+    latest = {each["partition"]: each for each in elections}.values()
+    assert all(each["leader"] == each["replicas"][0] and each["leader_epoch"] for each in latest)

@@ -21,6 +21,9 @@ FAILURES = {
     "cut": make_failure("cut", "when it is cut off", "partition", "b1", 20_000),
     "both": make_failure("both", "when two are killed", "kill", "b1+b2", 20_000),
     "calm": NO_FAULT,
+    "zone": msgspec.structs.replace(
+        make_failure("zone", "when zone a is lost", "kill", "rack(a)", 20_000), zone="a"
+    ),
 }
 
 
@@ -235,3 +238,11 @@ def test_ranges_that_overlap_are_no_difference(first, second):
     for difference in comparison.differences:
         lower, higher = (first, second) if difference.change == "worse" else (second, first)
         assert max(lower) < min(higher)
+
+
+@pytest.mark.parametrize("is_fatal", [True, False])
+def test_a_zone_that_no_row_survives_is_a_note(is_fatal):
+    comparison = compare(zone=[struck(21, until_healed=is_fatal)] * 2)
+    assert (
+        comparison.notes == ("Every configuration stops writes until healed when zone a is lost.",) * is_fatal
+    )

@@ -66,6 +66,11 @@ def test_an_impossible_layout_is_rejected(settings, advice):
         plan(settings)
 
 
+def test_a_rack_cannot_be_selected_without_racks():
+    with pytest.raises(UserError, match=r"no node has a rack: set broker\.rack"):
+        plan({}, schedule=Schedule((Fault(at_ms=0, kind="kill", selector="rack(a)"),)))
+
+
 def test_the_output_says_where_the_controllers_are():
     assert BrokerSystem().describe_model(TWO_ZONES).endswith("c1 and c3 in zone a, c2 in zone b")
     assert "controller" not in BrokerSystem().describe_model({})
