@@ -7,15 +7,16 @@ from __future__ import annotations
 import re
 import signal
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 from pathlib import PurePosixPath
 from types import TracebackType
 from typing import NamedTuple
 
-from ..api.failures import IntentionalExit
+from ..api.failures import CRASH, FAILED_RECOVERY, IntentionalExit, is_accepted
 from ..api.text.masking import mask_secrets_in_text
 from .server_logs import MAX_LINE_LENGTH, is_panic
+from .stack_frames import Frame, find_own_frame, read_go_frames, read_java_frames, read_python_frames
 
 WRAPPER_FAILED = "chaos could not run this node: "
 """Starts the log line with which a supervisor or relay reports an error of its own, or of the adapter."""
@@ -55,13 +56,6 @@ _EXCEPTION = re.compile(
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _TRACEBACK = "Traceback (most recent call last):"
 _CONTINUATION = re.compile(r"\s|$|Caused by: |goroutine \d|\[signal |created by |[\w./*()\[\]-]+\(.*\)$")
-_JAVA_FRAME = re.compile(r"\s+at (?:\S+/)?((?:[\w$]+\.)*?([\w$]+\.[\w$<>]+))\(")
-_PYTHON_FRAME = re.compile(r'\s+File "(.+)", line \d+, in (\S+)')
-_GO_FRAME = re.compile(r"(\S*?([^/\s]+))\([^()]*\)$")
-_RUNTIME = re.compile(
-    r"(java|jdk|sun|scala|runtime|log)\.|panic$|go\.uber\.org/zap|.*(Panic|Fatal|[Ll]ogger)"
-)
-"""Matches the frames of runtimes and loggers, which unrelated errors share."""
 _RUST_PANIC = re.compile(r"panicked at (\S+?)\.rs:[\d:]+$")
 _JSON_MESSAGE = re.compile(r'"(?:msg|message|error)":\s*"((?:[^"\\]|\\.)*)"')
 _VARIABLE = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*'|`[^`]*`)|\[[^\]]*\]|\S*[\d/\\]\S*|\b\w+(?:\.\w+){2,}""")
@@ -115,12 +109,14 @@ class _Entry(NamedTuple):
 class _Description(NamedTuple):
     text: str
     cause: str
+    former_cause: str = ""
+    """The name up to release 0.14, which has the innermost frame even if that belongs to a library."""
 
 
-def find_first_error(log: str, code: int | None = None) -> FirstError:
+def find_first_error(log: str, code: int | None = None, accepted: Collection[str] = ()) -> FirstError:
     """Return the first of the most severe errors with which a log ends.
 
-    Without one, describe the exit `code`.
+    Without one, describe the exit `code`. An error keeps its former name if only that is `accepted`.
     """
     entries = _select_final_entries(log)
     worst = max(entries, key=lambda entry: entry.rank, default=_Entry(rank=_ORDINARY, lines=[]))
@@ -134,20 +130,20 @@ def find_first_error(log: str, code: int | None = None) -> FirstError:
         last = f", and its last line was: {_shorten(entries[-1].lines[0])}" if entries else ""
         cause = "exit" if code is None else f"exit-code-{code}"
         return FirstError(text=f"it logged no error{last}", cause=cause)
-    text, cause = _describe(worst.lines)
+    text, cause, former = _describe(worst.lines)
     position = entries.index(worst)
     if position > 0:
         previous = entries[position - 1]
         # So few words say only that the program gives up.
         is_vague = re.fullmatch(r"(\w+-){0,3}\w+", cause) is not None
         if worst.rank == _FATAL and previous.rank >= _ERROR and is_vague:
-            text, cause = _describe(previous.lines)
+            text, cause, former = _describe(previous.lines)
         elif worst.rank == _TRACE and previous.rank == _ERROR:
             text = f"{_describe(previous.lines).text}; then {text}"
+    names = [re.sub(r"[^\w.@-]", "", name)[:200] for name in (cause, former or cause)]
+    known = (x for x in names for kind in (CRASH, FAILED_RECOVERY) if is_accepted(f"{kind}:{x}", accepted))
     return FirstError(
-        text=_shorten(text),
-        cause=re.sub(r"[^\w.@-]", "", cause)[:200],
-        is_panic=worst.rank == _PANIC or bool(killer),
+        text=_shorten(text), cause=next(known, names[0]), is_panic=worst.rank == _PANIC or bool(killer)
     )
 
 
@@ -351,24 +347,21 @@ def _describe_exception(lines: Sequence[str]) -> _Description | None:
     The root cause names it, because many errors share the outer exception.
     """
     if lines[0] == _TRACEBACK:
-        frames = [found for found in map(_PYTHON_FRAME.match, lines) if found]
         text = next((line for line in lines[1:] if line[:1].strip()), "")
         if not text:
             return None
         kind = text.partition(":")[0].rpartition(".")[2]
-        where = f"@{PurePosixPath(frames[-1][1]).stem}.{frames[-1][2]}" if frames else ""
-        return _Description(text=text, cause=kind + where)
+        return _name_after_frame(text, kind, list(read_python_frames(lines)))
     thrown = [(at, found) for at, line in enumerate(lines) if (found := _EXCEPTION.match(line))]
     if not thrown:
         return None
     _, outer = thrown[0]
     at, root = thrown[-1]
     text = outer[1] if root[1] in outer[1] else f"{outer[1]}, caused by {root[1]}"
-    where = _find_top_frame(_JAVA_FRAME, lines[at:])
-    if not where:
-        message = root[1].partition(":")[2]
-        where = f".{name_message(message)}".rstrip(".")
-    return _Description(text=text, cause=root[2] + where)
+    if frames := list(read_java_frames(lines[at:])):
+        return _name_after_frame(text, root[2], frames)
+    message = root[1].partition(":")[2]
+    return _Description(text=text, cause=f"{root[2]}.{name_message(message)}".rstrip("."))
 
 
 def _describe_message(lines: Sequence[str]) -> _Description:
@@ -377,12 +370,10 @@ def _describe_message(lines: Sequence[str]) -> _Description:
         cause = f"{name_message(message)}@{PurePosixPath(rust[1]).name}.rs"
         return _Description(text=f"{lines[0]} {message}", cause=cause)
     line = next(filter(is_panic, lines), lines[0])
-    cause = (name_message(line) or "error") + _find_top_frame(_GO_FRAME, lines[1:])
-    return _Description(text=line, cause=cause)
+    return _name_after_frame(line, name_message(line) or "error", list(read_go_frames(lines[1:])))
 
 
-def _find_top_frame(pattern: re.Pattern[str], lines: Sequence[str]) -> str:
-    frames = (found for found in map(pattern.match, lines) if found and not _RUNTIME.match(found[1]))
-    # Compilers number lambdas and closures.
-    names = (re.sub(r"(\$|(?<=func))\d*", "", found[2]).split(".") for found in frames)
-    return next((f"@{'.'.join(name[-2:])}" for name in names), "")
+def _name_after_frame(text: str, error: str, frames: Sequence[Frame]) -> _Description:
+    if (own := find_own_frame(frames)) is None:
+        return _Description(text=text, cause=error)
+    return _Description(text, f"{error}@{own.function}", former_cause=f"{error}@{frames[0].function}")

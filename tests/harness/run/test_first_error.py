@@ -143,3 +143,52 @@ def test_abort_quotes_the_logged_reason_and_keeps_its_name():
     error = find_first_error(log, 134)
     assert (error.cause, error.text.endswith("Need to abort.")) == ("SIGABRT", True)
     assert find_first_error(log, 139).text == "it was ended by SIGSEGV"
+
+
+def go_trace(*frames):
+    lines = (
+        f"{function}(0x1)\n\t{file}:1 +0x1\n" if file else f"\n{function}\n" for function, file in frames
+    )
+    return "fatal error: broken\n\ngoroutine 7 [running]:\n" + "".join(lines)
+
+
+def python_trace(*frames):
+    lines = (f'  File "{file}", line 1, in {function}\n' for function, file in reversed(frames))
+    return f"Traceback (most recent call last):\n{''.join(lines)}KeyError: 1\n"
+
+
+MAP = ("internal/runtime/maps.fatal", "/go/src/runtime/panic.go")
+LOCK = ("sync.(*Mutex).Unlock", "/go/src/sync/mutex.go")
+PAGE = ("example.org/pages.(*Tree).Put", "/go/pkg/mod/example.org/pages@v1.2.3/tree.go")
+APPLY = ("example.org/store/internal/server.apply", "/src/internal/server/apply.go")
+DECODE = ("decode", "/usr/lib/python3.11/json/decoder.py")
+INSTALLED = ("put", "/venv/lib/python3.11/site-packages/pages/tree.py")
+
+
+@pytest.mark.parametrize(
+    ("log", "function"),
+    [
+        (go_trace(MAP, APPLY), "server.apply"),
+        (go_trace(LOCK, PAGE, APPLY), "server.apply"),
+        (go_trace(MAP, ("store/log.Append", "/src/log/log.go")), "log.Append"),
+        (go_trace(MAP, PAGE, ("main.main", "/src/main.go")), "Tree.Put"),
+        (go_trace(LOCK, PAGE, ("goroutine 8 [select]:", ""), APPLY), "Tree.Put"),
+        (go_trace(LOCK), "Mutex.Unlock"),
+        (python_trace(DECODE, INSTALLED, ("replay", "/src/store.py")), "store.replay"),
+        (python_trace(DECODE, INSTALLED, ("<module>", "/venv/bin/store")), "tree.put"),
+        (
+            "java.io.IOException\n\tat kotlin.Maps.get(M.kt:1)\n\tat org.example.Log.read(L.kt:2)",
+            "Log.read",
+        ),
+    ],
+)
+def test_crash_is_named_after_the_first_frame_of_the_server(log, function):
+    assert find_first_error(log, 2).cause.partition("@")[2] == function
+
+
+@pytest.mark.parametrize(
+    ("accepted", "function"),
+    [("crash:fatal-error-broken@maps.fatal", "maps.fatal"), ("crash:*", "server.apply")],
+)
+def test_signature_that_an_earlier_release_printed_is_still_accepted(accepted, function):
+    assert find_first_error(go_trace(MAP, APPLY), 2, [accepted]).cause == f"fatal-error-broken@{function}"
