@@ -276,6 +276,9 @@ class ProtocolSystem(SingleFileSystem):
                 return features
             self.adopted |= remedies
             self._config = {**self._config, **{name: value for name, (value, _) in remedies.items()}}
+            # A run derives these defaults too. Without them, the next trial would fail like this one.
+            derived = self.get_dependent_defaults({name: value for name, (value, _) in self.adopted.items()})
+            self._config |= {x: derived[x] for x in derived if x in self._config and x not in fixed}
 
     def describe_adopted(self) -> list[str]:
         return [
