@@ -368,7 +368,10 @@ class RealCluster(Generic[Node]):
             f"{name} exited before the cluster was ready, and was started again: {last_line}"
         )
         await asyncio.sleep(START_BACKOFF_S * 4**node.incarnation)
+        # Nothing waits for this process to listen, so a crash in a request would pass for a failed start.
+        has_listened = node.has_listened
         await self._start_node(name)
+        node.has_listened = has_listened
         return True
 
     async def _build_start_error(self, node: Node) -> UserError:

@@ -131,11 +131,19 @@ class Runner:
         if not await startup.start_cluster(run):
             return
         test = self._create_test(run)
-        await startup.set_up_workload(run, test)
-        probes = await startup.set_up_probes(run, test)
+        probes: Probes | None = None
+
+        async def set_up() -> None:
+            nonlocal probes
+            await startup.set_up_workload(run, test)
+            probes = await startup.set_up_probes(run, test)
+            if not (probes and probes.probing.changes_other_keys):
+                await run.cluster.flush_disks()
+
+        if not await startup.survive_setup(run, set_up()):
+            return
         if probes and probes.probing.changes_other_keys:
             return  # The caller starts again on a new cluster, without probes.
-        await run.cluster.flush_disks()
 
         # Prepare the faults, the clients, and the checks that watch them.
         injector = self._set_up_faults(run, view, probes)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable
 from functools import partial
 from typing import cast
 
@@ -11,18 +12,21 @@ from ...api.errors import StartError, UserError
 from ...api.injection.error_response import ERROR_RESPONSE, InjectsErrors
 from ...api.wire_protocol import PROTOCOL_SETTING, MissingFeatureError
 from ...api.workload import Test
+from ...deadlines import cancel_and_await_tasks
 from ...drivers.pool import START_TIMEOUT
-from ..health.probe_crashes import EXIT_DELAY_S, find_probe_crashes
+from ..health.probe_crashes import EXIT_DELAY_S, TRYING, find_probe_crashes
 from ..planning import high_load
 from ..probes.session import Probes, create_probes
 from ..recording import NODE_EXITED
-from .context import RunContext
+from .context import TICK_S, RunContext
+
+SETTING_UP = "created the initial data"
 
 
 async def start_cluster(run: RunContext) -> bool:
     """Start the nodes and the driver, if any, and wait until they are ready. Raises `UserError`.
 
-    Return False if a node has crashed since it became ready, which ends the run.
+    Return False if a node has crashed, which ends the run.
     """
     config = run.plan.spec.config
     run.begin_phase("start")
@@ -34,7 +38,8 @@ async def start_cluster(run: RunContext) -> bool:
     try:
         await _start_nodes(run)
         run.show_wait("the cluster to become ready", config["ready.timeout.ms"])
-        await _wait_until_ready(run)
+        if not await _become_ready(run):
+            return False
         _report_failed_starts(run)
         if not await _verify_capabilities(run):
             return False
@@ -47,6 +52,29 @@ async def start_cluster(run: RunContext) -> bool:
         run.show_wait("the driver to start", config[START_TIMEOUT.name])
         await run.driven.verify(run.cluster, config)
     return True
+
+
+async def survive_setup(run: RunContext, setup: Awaitable[object]) -> bool:
+    """Await the setup and return True, or record that a node has crashed in it and return False.
+
+    Nothing restarts a node yet, so the run would otherwise wait for it until a timeout.
+    """
+    if run.simulated or run.plan.workload.checks_exits:
+        await setup
+        return True
+    task = asyncio.ensure_future(setup)
+    try:
+        while not (await asyncio.wait([task], timeout=TICK_S))[0]:
+            if _record_crashes(run, SETTING_UP):
+                return False
+        if task.exception():  # A request also fails if it has crashed its node.
+            await asyncio.sleep(EXIT_DELAY_S)
+        if _record_crashes(run, SETTING_UP):
+            return False
+        task.result()
+        return True
+    finally:
+        await cancel_and_await_tasks([task])
 
 
 async def set_up_workload(run: RunContext, test: Test) -> None:
@@ -122,14 +150,34 @@ async def _verify_capabilities(run: RunContext) -> bool:
         # A feature also seems to be missing if its request crashed the node.
         if not run.simulated:
             await asyncio.sleep(EXIT_DELAY_S)
-        if not _record_crashes(run):
+        if not (_has_protocol(run) and _record_crashes(run, TRYING)):
             raise
         return False
-    return not _record_crashes(run)
+    return not (_has_protocol(run) and _record_crashes(run, TRYING))
 
 
-def _record_crashes(run: RunContext) -> bool:
-    crashes = list(find_probe_crashes(run.cluster)) if PROTOCOL_SETTING in run.plan.spec.config else []
+async def _become_ready(run: RunContext) -> bool:
+    """Wait until the cluster is ready. Return False if a node has panicked at the health checks instead."""
+    try:
+        await _wait_until_ready(run)
+    except UserError:
+        if not _has_protocol(run):
+            raise
+        await asyncio.sleep(EXIT_DELAY_S)
+        # Any other exit at this stage is more likely an error in the adapter, such as a wrong option.
+        if not _record_crashes(run, "checked its health", only_panics=True):
+            raise
+        return False
+    return True
+
+
+def _has_protocol(run: RunContext) -> bool:
+    return PROTOCOL_SETTING in run.plan.spec.config
+
+
+def _record_crashes(run: RunContext, activity: str, *, only_panics: bool = False) -> bool:
+    system, accepted = run.plan.system, run.plan.spec.accept
+    crashes = [*find_probe_crashes(run.cluster, system, accepted, activity=activity, only_panics=only_panics)]
     run.recording.failures += crashes
     return bool(crashes)
 
