@@ -76,6 +76,8 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     """Pairs of another spelling that the system accepts, and the choice that it stands for."""
     off: Value | None = None
     """The value that turns off an optional behaviour of a workload, which a search uses to avoid a bug."""
+    needs: tuple[str, ...] = ()
+    """The capabilities of which a system must offer one for that behaviour to occur at all."""
     ignored: tuple[Ignored, ...] = ()
     """The cases in which a user who gives this setting is warned that it has no effect."""
     unit_ms: int = 0
@@ -183,6 +185,7 @@ class Scope(msgspec.Struct, frozen=True):
         varies: tuple[Value, ...] = (),
         synonyms: Mapping[str, str] | None = None,
         off: Value | None = None,
+        needs: tuple[str, ...] = (),
         ignored: tuple[Ignored, ...] = (),
         unit_ms: int = 0,
         is_protocol: bool = False,
@@ -198,6 +201,7 @@ class Scope(msgspec.Struct, frozen=True):
             varies=varies,
             synonyms=tuple((synonyms or {}).items()),
             off=off,
+            needs=needs,
             ignored=ignored,
             unit_ms=unit_ms,
             is_protocol=is_protocol,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -18,6 +19,7 @@ from ..api.text.masking import mask_secrets_in_text
 from ..api.wire_protocol import FORCED
 from ..api.workload import Workload
 from ..client_log import capture_client_log
+from ..run.health.probe_crashes import EXIT_DELAY_S, find_probe_crashes
 from ..run.planning.plan import Plan, resolve_plan
 from ..run.secrets import expand_environment_references
 
@@ -41,6 +43,8 @@ class ServerFit(NamedTuple):
     """A sentence for each change to the test."""
     obstacles: dict[str, str]
     """Why each workload cannot run, if the server lacks one of its features."""
+    missing: frozenset[str] = frozenset()
+    """The capabilities that the protocol has, but that did not work on this server."""
 
 
 def can_probe(spec: Spec) -> bool:
@@ -98,7 +102,8 @@ def probe_server(spec: Spec, *, has_workload: bool, if_needed: bool = False) -> 
     if not has_workload and spec.workload in obstacles and usable:
         choices.append(f"using --workload {usable[0]} instead of {spec.workload}: {obstacles[spec.workload]}")
         spec = replace(spec, workload=usable[0])
-    return ServerFit(spec, [mask_secrets_in_text(choice) for choice in choices], obstacles)
+    lacked = system.capabilities - system.offers(plan.spec.config)
+    return ServerFit(spec, [mask_secrets_in_text(choice) for choice in choices], obstacles, lacked)
 
 
 def _try_features(plan: Plan, system: ProtocolSystem, spec: Spec, *, if_needed: bool) -> bool:
@@ -118,6 +123,11 @@ def _try_features(plan: Plan, system: ProtocolSystem, spec: Spec, *, if_needed: 
                     return False
             await system.fit_settings(cluster, spec.settings)
             return all(map(cluster.running, cluster.members))
+        except UserError:
+            await asyncio.sleep(EXIT_DELAY_S)
+            if any(find_probe_crashes(cluster, system, only_panics=True)):
+                return False
+            raise
         finally:
             await cluster.stop()
 

@@ -223,7 +223,7 @@ def run_search(
     has_workload = "workload" in given
     obstacles: dict[str, str] = {}
     if executor == LOCAL and can_probe(asked):
-        asked, choices, obstacles = (
+        asked, choices, obstacles, _ = (
             fit_series(asked) if has_workload else probe_server(asked, has_workload=False)
         )
         for choice in choices:

@@ -48,6 +48,7 @@ class Register(Workload):
             minimum=0.0,
             maximum=1.0,
             off=0,
+            needs=("compare-and-set",),
         ),
         REREADS,
         REREAD_SETTING,

@@ -26,7 +26,11 @@ MAX_BYTES = workload(
 )
 DELETES = workload("storage.deletes", True, "Whether keys are deleted, if the store supports that")
 ATOMIC = workload(
-    "storage.atomic", True, "Whether batches and compare-and-set are used, if the store has them", off=False
+    "storage.atomic",
+    True,
+    "Whether batches and compare-and-set are used, if the store has them",
+    off=False,
+    needs=("batches", "transactions", "compare-and-set"),
 )
 WEIGHTS = {"read": 25, "scan": 2, "write": 35, "batch": 20, "delete": 10, "cas": 10, "action": 4}
 BATCHES = frozenset({"batches", "transactions"})

@@ -40,8 +40,8 @@ FINAL_SILENCE_S = 5.0
 FINAL_TIMEOUT_MS = 30_000
 
 
-def _declare_share(name: str, default: float, doc: str) -> Setting:
-    return workload(name, default, doc, minimum=0.0, maximum=1.0, off=0)
+def _declare_share(name: str, default: float, doc: str, needs: tuple[str, ...] = ()) -> Setting:
+    return workload(name, default, doc, minimum=0.0, maximum=1.0, off=0, needs=needs)
 
 
 class WatchWorkload(Workload):
@@ -58,7 +58,10 @@ class WatchWorkload(Workload):
         workload("watch.watchers", 4, "Number of clients that watch. The other clients write", minimum=1),
         workload("watch.poll.ms", 50, "Average time between two operations of a watcher", minimum=1),
         _declare_share(
-            "watch.delete.share", 0.3, "Fraction of writes that delete a key, if the system reports deletions"
+            "watch.delete.share",
+            0.3,
+            "Fraction of writes that delete a key, if the system reports deletions",
+            needs=("watch-deletes",),
         ),
         _declare_share(
             "watch.resume.share",

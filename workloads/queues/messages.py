@@ -72,6 +72,7 @@ class MessagesWorkload(Workload):
             minimum=0.0,
             maximum=1.0,
             off=0,
+            needs=("acknowledgements",),
         ),
         workload(
             "messages.redelivery.ms",

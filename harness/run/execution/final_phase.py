@@ -12,7 +12,7 @@ from ...api.config.log_settings import VISIBILITY_DELAY
 from ...api.generators import BackOff, Draining, Generator
 from ...api.system import System
 from ...api.workload import Invocation, Test
-from ..planning.final_reads import CATCH_UP_TIMEOUT, FINAL_READS
+from ..planning.final_reads import CATCH_UP_TIMEOUT, FINAL_READS, REPLICA_SAMPLE
 from . import replica_catch_up, replica_reads
 from .context import RunContext
 from .read_routing import ReadRouter
@@ -54,7 +54,9 @@ class FinalPhase:
             return
         workload = self._run.plan.workload
         if reads.succeeded and workload.repeatable_final_reads:
-            await self._read_each_replica(workload.select_final_reads_to_repeat(reads.succeeded))
+            repeatable = workload.select_final_reads_to_repeat(reads.succeeded)
+            size = REPLICA_SAMPLE.read(self._test.config)
+            await self._read_each_replica(replica_reads.sample_evenly(repeatable, size))
         elif self._test.config[FINAL_READS.name] == "leaders":
             await self._reread_at_each_leader()
 

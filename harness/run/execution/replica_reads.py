@@ -23,6 +23,15 @@ MAX_REJECTIONS = 20
 RETRY_MS = 100.0
 
 
+def sample_evenly(reads: Sequence[Invocation], size: int) -> Sequence[Invocation]:
+    """Return `size` of the reads, or all for 0. A restart tends to lose the oldest data or the newest, so the
+    sample includes both ends.
+    """
+    if not 0 < size < len(reads):
+        return reads
+    return [reads[at * (len(reads) - 1) // max(1, size - 1)] for at in range(size)]
+
+
 class SuccessRecorder:
     """An operation generator that wraps another generator and remembers which of its operations succeeded."""
 

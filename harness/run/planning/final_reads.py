@@ -19,6 +19,12 @@ FINAL_READS = Scope("harness")(
     "leaders is the default if time advances",
     choices=("once", "replicas", "leaders"),
 )
+REPLICA_SAMPLE = Scope("harness")(
+    "final.replica.sample",
+    0,
+    "Number of final reads, spread evenly over the data, that are repeated at each replica (0: all)",
+    minimum=0,
+)
 CATCH_UP_TIMEOUT = Scope("harness")(
     "final.catch.up.ms",
     10_000,

@@ -13,7 +13,7 @@ from ...explain import needed_steps
 from ...faults import ticks
 from ...nodes import server_options
 from . import fault_frequency, high_load, overtime, steady
-from .final_reads import CATCH_UP_TIMEOUT, FINAL_READS
+from .final_reads import CATCH_UP_TIMEOUT, FINAL_READS, REPLICA_SAMPLE
 
 harness = Scope("harness")
 VIOLATION_WAIT = harness(
@@ -72,6 +72,7 @@ SETTINGS: tuple[Setting, ...] = (
     STORAGE_CHECK_TIMEOUT,
     FINAL_READS,
     CATCH_UP_TIMEOUT,
+    REPLICA_SAMPLE,
     fault_frequency.SETTING,
     *nemesis_settings.SETTINGS,
     *expiry.SETTINGS,
