@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
-from ...api.generators import LimitThenIdle
+from ...api.generators import Context, Generator, LimitThenIdle, Rate, Wait
 from ...api.pacer import RunPacer
-from ...api.workload import PacedRun
+from ...api.workload import Completion, Invocation, PacedRun
 from ...faults import ticks
 from ...faults.injector import Injector
 from ..health.health_checks import HealthChecks
@@ -43,6 +44,8 @@ class MainPhase:
         self._health.generator = generator
         if limit := test.config["ops.limit"]:
             generator = LimitThenIdle(generator, limit)
+        if rate := high_load.RATE_AFTER_HEAL.read(test.config):
+            generator = SlowDown(generator, rate, lambda: self._injector.heal_count > 0)
 
         self._deadline_ns = start_ns + spec.time_limit_ms * 1_000_000
         run.show_wait("", spec.time_limit_ms)
@@ -142,3 +145,18 @@ class MainPhase:
         progress.notices = self.pacer.notices if self.pacer else ()
         if self.pacer and self._run.observe:
             progress.waiting_for, progress.deadline_ns = self.pacer.describe_wait()
+
+
+class SlowDown:
+    """A generator that limits another one to `per_second` operations whenever `is_due` returns True."""
+
+    def __init__(self, inner: Generator, per_second: float, is_due: Callable[[], bool]) -> None:
+        self._inner = inner
+        self._limited = Rate(inner, per_second)
+        self._is_due = is_due
+
+    def next(self, context: Context) -> Invocation | Wait | None:
+        return (self._limited if self._is_due() else self._inner).next(context)
+
+    def completed(self, context: Context, invocation: Invocation, completion: Completion) -> None:
+        self._limited.completed(context, invocation, completion)

@@ -49,7 +49,13 @@ MAX_OPERATIONS = Scope("harness")(
     "Checking needs about 1 GB of memory per million operations",
     minimum=1,
 )
-SETTINGS = (CLIENT_PROCESSES, CLIENT_PROXIES, CLIENT_LOOP, MAX_OPERATIONS)
+RATE_AFTER_HEAL = Scope("harness")(
+    "rate.after.heal",
+    0.0,
+    "The most operations per second once the first fault has ended (0: the rate stays)",
+    minimum=0,
+)
+SETTINGS = (CLIENT_PROCESSES, CLIENT_PROXIES, CLIENT_LOOP, MAX_OPERATIONS, RATE_AFTER_HEAL)
 
 
 def get_max_history_events(spec: Spec) -> float:
