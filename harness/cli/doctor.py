@@ -232,15 +232,19 @@ def _describe_adapter(plan: Plan) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each command of an adapter, and for what chaos has inferred from it."""
     from ..adapters.single_file.adapter import mask_adapter
     from ..adapters.single_file.system import SingleFileSystem
+    from ..adapters.single_file.trial_start import list_config_lines
     from ..campaign.ineffective_options import describe_unused_settings
     from ..drivers.command import resolve_command
 
     system = plan.system
     assert isinstance(system, SingleFileSystem)
     mask_adapter(system.adapter.path)  # This registers its secrets.
+    hosts = {host.name: host for host in (*plan.topology.services, *plan.topology.nodes)}
     for host, commands in () if system.embedded else system.commands.items():
         for key, each in commands.items():
             yield host, f"{key}: {shlex.join(map(mask_secrets_in_text, each.words))}"
+        lines = list_config_lines(system.adapter, hosts[host], plan.topology, plan.spec.config)
+        yield from ((host, line) for line in lines)
     if driver := plan.spec.driver or (system.adapter.get("driver") if system.embedded else system.driver):
         yield "driver", shlex.join(map(mask_secrets_in_text, resolve_command(driver)))
     for note in (*system.describe_commands(), *describe_unused_settings(plan.spec.system, plan.spec.driver)):

@@ -1,6 +1,7 @@
 """The commands of adapters, services and drivers, which never change the files beside an adapter."""
 
 import os
+import re
 import subprocess
 from types import SimpleNamespace
 
@@ -11,9 +12,12 @@ from chaos_harness.harness.adapters.single_file.adapter import load_adapter
 from chaos_harness.harness.adapters.single_file.commands import prepare_command
 from chaos_harness.harness.adapters.single_file.copies import remove_copies
 from chaos_harness.harness.adapters.single_file.node_info import StartingNode
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.cli.doctor import _describe_adapter
 from chaos_harness.harness.drivers import command as drivers
 from chaos_harness.harness.files.command_files import CODE, locate_files, remove_links
 from chaos_harness.harness.files.commands import find_attached_operators, split_words
+from chaos_harness.harness.run.planning.plan import resolve_plan
 
 FILES = {
     "a.conf": "include b.conf\n",
@@ -238,3 +242,14 @@ def test_only_code_that_runs_stays_in_place(project, command, sets_up, is_copied
 @pytest.mark.parametrize("shell", ["bash --norc", "bash -o errexit", "bash -euo pipefail"])
 def test_shell_with_options_gets_its_variables(shell):
     assert split_words(f'{shell} -c "a $PATH"')[-1] == "a $PATH"
+
+
+def test_doctor_fills_in_the_lines_of_config_files_that_have_placeholders(tmp_path, monkeypatch):
+    monkeypatch.setenv("TOKEN", "made-up-4711")
+    text = "peer {host}:{raft} ${TOKEN}\\nrequirepass made-up-4712\\n{{literal}}"
+    (file := tmp_path / "server.toml").write_text(
+        f'protocol = "redis"\nports = ["raft"]\nstart = "true {{port}}"\nconfig_files."a.conf" = "{text}"'
+    )
+    plan = resolve_plan(Spec(system=str(file), workload="register", backend="local"))
+    [line] = (text for _, text in _describe_adapter(plan) if text.startswith("a.conf"))
+    assert re.fullmatch(r"a.conf: peer 127.0.0.1:\d+ \$\{TOKEN\}", line)
