@@ -23,7 +23,19 @@ from .exploration import write_reports
 from .explore import BRANCHING_DEFAULTS, SearchRequest, run_search
 from .series_options import SeriesOptions
 
-SHOWN_LABELS = ("signature", "also", "fault", "cause", "blame", "note", "steps", "repeat", "next")
+SHOWN_LABELS = (
+    "function",
+    "signature",
+    "history",
+    "also",
+    "fault",
+    "cause",
+    "blame",
+    "note",
+    "steps",
+    "repeat",
+    "next",
+)
 
 
 def fit_tests(tests: Iterable[SuiteTest], engine: Engine) -> Iterator[SuiteTest]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from ...reports.advice import Line
 from ..api.errors import UserError
 from ..api.registry import is_adapter_file_path
 from ..api.spec import Spec
@@ -149,22 +150,20 @@ def format_names(names: Sequence[str]) -> str:
     return ", ".join(names[:MAX_NAMES_SHOWN]) + (f" and {others} more" if others > 0 else "")
 
 
-def print_state_search(states: StateSearch) -> None:
-    """Print what was tested."""
-    rate = 60 * states.states / max(states.seconds, 0.01)
-    click.echo(f"checked {describe_scope(states)}, {rate:,.0f} states a minute")
+def list_state_lines(states: StateSearch, *, verbose: bool) -> Iterator[Line]:
+    """Yield what was tested, and what was not."""
+    if verbose:
+        rate = 60 * states.states / max(states.seconds, 0.01)
+        yield Line("checked", f"{describe_scope(states)}, {rate:,.0f} states a minute")
     written = format_size(states.written_bytes)
-    click.echo(f"the store wrote {written} to {format_names(states.files) or 'no file'}")
-    for label, is_tried in (("tried", True), ("not tried", False)):
-        if names := [name for name, count in states.error_targets.items() if (count > 0) == is_tried]:
-            click.echo(f"disk errors {label}: {format_names(names)}")
+    yield Line("files", f"the store wrote {written} to {format_names(states.files) or 'no file'}")
+    if verbose and (names := [name for name, count in states.error_targets.items() if count]):
+        yield Line("tried", f"disk errors: {format_names(names)}")
+    if names := [name for name, count in states.error_targets.items() if not count]:
+        yield Line("not tried", f"disk errors: {format_names(names)}")
     if states.covering_budget_s:
-        click.echo(f"about --budget {math.ceil(states.covering_budget_s / 60)}m would try the rest")
-    for remark in states.remarks:
-        click.echo(f"note: {remark}")
-    if states.inconclusive is not None:
-        reason, folder = states.inconclusive
-        click.echo(f"first inconclusive recording: {reason}\n  run    {folder and shorten_path(folder)}")
+        yield Line("", f"about --budget {math.ceil(states.covering_budget_s / 60)}m would try the rest")
+    yield from (Line("note", remark) for remark in states.remarks)
 
 
 def describe_state_finding(found: StateFinding) -> list[tuple[str, str]]:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -17,8 +18,7 @@ from ...reports.hooks import try_write_report
 from ...reports.junit import Case
 from ...reports.series_junit import make_verdict_case
 from ...reports.stalls import format_stall_evidence
-from ...reports.terminal import format_anomaly, format_blame
-from ...reports.tools.survey import format_suite, format_survey
+from ...reports.terminal import format_blame
 from ..api import registry
 from ..api.anomalies import severity_sort_key
 from ..api.errors import StartError, UserError
@@ -26,12 +26,10 @@ from ..api.failures import PROVOKED_BY
 from ..api.probes import without_probes
 from ..api.results import Anomaly, Blame, Verdict, list_violations
 from ..api.spec import Spec
-from ..api.text.formatting import MAX_NAMES, format_count, shorten_path
-from ..campaign.coverage import describe_how_to_reach
+from ..api.text.formatting import format_count, shorten_path
 from ..campaign.engine import Budget
 from ..campaign.exit_codes import INTERRUPTED
 from ..campaign.runs import Finding, describe_unrecovered_run
-from ..explain import needed_steps
 from ..run.checking.result import RunResult
 from ..run.checking.signatures import (
     NO_FAULT,
@@ -41,21 +39,20 @@ from ..run.checking.signatures import (
     may_be_accepted_stale_read,
     narrow_signature,
 )
-from ..run.checking.situations import select_situations_of_workload
 from ..run.outcome import Outcome, load_stored_run_outcome
 from ..run.planning.config_parsing import parse_duration_ms
 from ..run.stored.reproduction import Reproduction
 from ..tools.explore.branching.start import find_reason_against_branching, run_branching_search
-from ..tools.explore.causes import MAX_CAUSES, abbreviate_names
+from ..tools.explore.causes import abbreviate_names
 from ..tools.explore.cells import NO_FAILOVER
 from ..tools.explore.decision import decide_search
-from ..tools.explore.pairs import Scope
 from ..tools.explore.results import Exploration
 from ..tools.explore.triggers import list_confirmed
-from .crash_states import describe_scope, describe_state_finding, print_state_search
-from .output import print_models
+from .crash_states import describe_scope, describe_state_finding
+from .options import is_verbose
 from .progress import Progress
 from .search_progress import SearchProgress
+from .search_summary import format_needed_steps, format_summary, load_reduced_run
 from .series_options import NO_OPTIONS, SeriesOptions, report_start_errors
 from .survey_findings import Described, Details, merge_findings
 from .unused_options import print_warning
@@ -106,26 +103,8 @@ def report_exploration(
     if as_json:
         click.echo(msgspec.json.encode(exploration).decode())
     else:
-        if exploration.survey:
-            click.echo(format_survey(exploration.survey) + "\n")
-        _print_findings(findings, is_branching=exploration.strategy == "branch")
-        if exploration.strategy != "states":
-            # The coverage matters only if there is no finding, because it qualifies that result.
-            if not findings:
-                _print_coverage(exploration, spec)
-            _print_effort(exploration)
-        if exploration.crash_states:
-            print_state_search(exploration.crash_states)
-        if scope := exploration.merge_scopes():
-            print_scope(scope)
-        for name, reason in exploration.untried_patterns.items():
-            click.echo(f"pattern {name} was not tried: {reason}")
-        print_models([spec])
-        if exploration.suite:
-            click.echo("\n" + format_suite(exploration.suite))
-        elif exploration.accept:
-            click.echo(f"if these findings are known, pass --accept {' --accept '.join(exploration.accept)}")
-        click.echo(f"page   {shorten_path(exploration.page)}\n{verdict}" if exploration.page else verdict)
+        colour = sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+        click.echo(format_summary(exploration, spec, findings, verdict, verbose=is_verbose(), colour=colour))
     code = INTERRUPTED if exploration.interrupted else decide_search(exploration).exit_code
     code = report_start_errors(start_errors, code)
     title = _format_title(spec)
@@ -165,8 +144,7 @@ def write_reports(
     exploration.accept = sorted({*listed, *masked}.union(*(each.signatures for each in states)))
     findings = [(*found, _list_details(exploration, at)) for at, found in enumerate(exploration.found)]
     findings.sort(key=lambda each: severity_sort_key(each[0].name))
-    if exploration.survey:
-        findings = merge_findings(findings, exploration)
+    findings = merge_findings(findings, exploration)
     verdict = format_verdict(exploration, failed_starts)
     if untried := exploration.untried_patterns:
         verdict += (
@@ -204,7 +182,7 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     )
     if states := exploration.crash_states:
         scope = describe_scope(states) + (f" and {scope}" if exploration.strategy != "states" else "")
-    scope += f" ({exploration.seconds:.0f} s)"
+    scope += f" ({exploration.seconds:.0f} s{' since it was resumed' * exploration.is_resumed})"
     by_run: dict[str | None, list[str]] = {}
     for finding, folder in exploration.found:
         by_run.setdefault(folder, []).append(finding.name)
@@ -238,66 +216,6 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     if exploration.unconfirmed:
         return f"unknown: {result}, except in branches whose anomaly did not recur"
     return f"unknown: {result}, " + ("but all were inconclusive" if count else "so increase the budget")
-
-
-def _print_coverage(exploration: Exploration, spec: Spec) -> None:
-    system = registry.load("systems", spec.system)
-    reached = sorted(exploration.reached.items(), key=lambda item: (item[1], item[0]))
-    if reached:
-        click.echo("situations (runs), rarest first: " + ", ".join(f"{name} {n}" for name, n in reached))
-    never = (
-        select_situations_of_workload(exploration.never, system, spec.workload) if exploration.runs else []
-    )
-    if never:
-        click.echo("never reached:")
-    for name in never:
-        click.echo(f"  {describe_how_to_reach(name, system, spec.workload, spec.nemesis)}")
-
-
-def _print_effort(exploration: Exploration) -> None:
-    branches = f" with {exploration.branches} branches" if exploration.strategy == "branch" else ""
-    is_short = exploration.survey and not exploration.sequences
-    click.echo(
-        f"{format_count(exploration.runs, 'run')}{branches} in {exploration.seconds:g} s; "
-        + ("the deeper search tried nothing" if is_short else f"{len(exploration.kept)} reached new states")
-        + (f"; {exploration.checked} were checked" if exploration.strategy == "branch" else "")
-        + (f"; {exploration.unknown} were inconclusive" if exploration.unknown else "")
-    )
-    if exploration.sequences:
-        rate = 60 * exploration.sequences / max(exploration.sequence_seconds, 0.01)
-        click.echo(
-            f"{exploration.sequences} sequences, {rate:.1f} per minute of cluster time "
-            f"(without confirmations); clusters at once: {exploration.clusters}"
-        )
-    if exploration.repeats:
-        click.echo(f"seen again with a listed cause: {_format_counts(exploration.repeats)}")
-    if exploration.unlisted:
-        click.echo(f"not kept, after {MAX_CAUSES} other causes: {_format_counts(exploration.unlisted)}")
-    if exploration.patterns:
-        click.echo(f"known patterns tried: {', '.join(exploration.patterns)}")
-    if exploration.inconclusive is not None:
-        reason, folder = exploration.inconclusive
-        click.echo(f"first inconclusive run: {reason}\n  run    {folder and shorten_path(folder)}")
-    if exploration.unconfirmed:
-        click.echo(
-            f"{exploration.unconfirmed} branches had an anomaly that did not recur in an ordinary run: "
-            "check the test with `chaos test --verify-determinism`"
-        )
-
-
-def print_scope(scope: Scope) -> None:
-    """Print the kinds of fault and the values that a search has tried, and those that it has not."""
-    for label, is_tried in (("tried", True), ("not tried", False)):
-        if faults := scope.list_faults(is_tried=is_tried):
-            click.echo(f"faults {label}: {', '.join(faults)}")
-        if values := scope.list_values(is_tried=is_tried):
-            click.echo(f"values {label}: {', '.join(values)}")
-    if scope.pairs:
-        click.echo(f"pairs of value and fault tried: {scope.tried_pairs} of {scope.pairs}")
-
-
-def _format_counts(counts: dict[str, int]) -> str:
-    return ", ".join(f"{name} ×{count}" for name, count in counts.items())
 
 
 def _describe_control(reproduction: Reproduction, finding: Finding, stored: Outcome | None) -> list[str]:
@@ -335,7 +253,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         lines = [*lines, ("hits", reproduction.describe_hit_rate())]
         lines += [("fault", sentence) for sentence in _describe_control(reproduction, finding, stored)]
         command = "report --markdown" if reproduction.is_minimal else "shrink"
-    if exploration.strategy == "branch" and folder and not _load_reduced_run(Path(folder)):
+    if exploration.strategy == "branch" and folder and not load_reduced_run(Path(folder)):
         lines += [("steps", "not reduced completely, so some faults may be unnecessary")]
     if cell := next((each for each in exploration.short_runs if each.folder == folder), None):
         signature = next(name for name, each in cell.findings.items() if each == finding)
@@ -373,41 +291,10 @@ def _split_labels(lines: Sequence[str]) -> Details:
     return [(label, "".join(text)) for label, *text in parts]
 
 
-def _print_findings(findings: list[Described], *, is_branching: bool) -> None:
-    explained: set[str] = set()
-    for finding, folder, details in findings:
-        click.secho(f"{finding.name}: {finding.summary}", fg="red")
-        if is_branching and folder and folder not in explained:
-            explained.add(folder)
-            for line in _format_needed_steps(finding.name, Path(folder)):
-                click.echo(line)
-        signatures = [text for label, text in details if label == "signature"]
-        if len(signatures) > MAX_NAMES:
-            details = [line for line in details if line[0] != "signature"]
-            details.insert(0, ("signature", f"{signatures[0]} and {len(signatures) - 1} more (see the page)"))
-        for label, text in details:
-            click.echo(f"  {label:<6} {text}")
-
-
-def _load_reduced_run(folder: Path) -> Outcome | None:
-    outcome = load_stored_run_outcome(folder)
-    return outcome if outcome and outcome.spec.settings.get(needed_steps.SETTING.name) else None
-
-
-def _format_needed_steps(name: str, folder: Path) -> list[str]:
-    """Return the timeline and the blame of an anomaly, if its run was reduced to the faults that it needs."""
-    outcome = _load_reduced_run(folder)
-    for anomaly in outcome.result.anomalies if outcome else ():
-        if anomaly.name == name:
-            fields = msgspec.to_builtins(anomaly)
-            return [*format_anomaly(fields)[1:], *format_blame(fields)]
-    return []
-
-
 def _add_timelines(findings: list[Described]) -> list[Described]:
     """Return the findings for the page, with the lines that the terminal prints above their details."""
     completed = []
     for finding, folder, details in findings:
-        lines = _format_needed_steps(finding.name, Path(folder)) if folder else []
+        lines = format_needed_steps(finding.name, Path(folder)) if folder else []
         completed.append((finding, folder, [*(("timeline", line.strip()) for line in lines), *details]))
     return completed

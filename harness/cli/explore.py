@@ -114,6 +114,7 @@ DEFAULT_TEST = TestDefinition(nemesis="partition+kill+pause", time_limit_ms=30_0
     defaults={"--budget": "10m", "--jobs": "all cores, or as many real clusters as the load permits"},
     has_test=True,
 )
+@options.add_verbose_option
 @options.add_debug_option
 def command(
     given: dict[str, Any],
@@ -147,8 +148,8 @@ def command(
     guarantees. A test that allows neither search, such as a real cluster with --nemesis, --schedule or
     --time-limit, is searched by mutating fault schedules, by default those of partition+kill+pause for 30 s.
 
-    The command writes an HTML page, and prints the anomalies found or else the situations (coverage points)
-    that were never reached, with the verdict as its last line. The exit code is 1 if it found an anomaly. It
+    The command writes an HTML page, and prints its verdict, what it tried and each finding. The last line
+    repeats the verdict, and --verbose adds the statistics. The exit code is 1 if it found an anomaly. It
     is 3 if every run was inconclusive, if a short run has no verdict, or if no mutated run reached the
     situations that the nemesis targets.
     """
@@ -222,8 +223,10 @@ def run_search(
     asked = without_probes(asked)
     has_workload = "workload" in given
     obstacles: dict[str, str] = {}
+    missing: frozenset[str] = frozenset()
+    is_resumed = journal is not None and journal.is_file() and journal.stat().st_size > 0
     if executor == LOCAL and can_probe(asked):
-        asked, choices, obstacles, _ = (
+        asked, choices, obstacles, missing = (
             fit_series(asked) if has_workload else probe_server(asked, has_workload=False)
         )
         for choice in choices:
@@ -296,7 +299,7 @@ def run_search(
             slots = 1 if plan.backend.one_at_a_time else cores
             if request.has_short_runs(spec, given):
                 kind = partial(SuiteSurvey, may_probe=may_probe) if request.writes_suite else Survey
-                survey = kind(asked, obstacles, limit, out.resolve(), journal)
+                survey = kind(asked, obstacles, limit, out.resolve(), journal, missing)
                 deeper = partial(search_deeper, survey.adapt)
                 suite = name_output(out, "suite", "toml")
                 exploration = search_after_survey(survey, slots, deeper, progress, display, suite)
@@ -316,6 +319,7 @@ def run_search(
                 start_errors=start_errors,
             )
             exploration = Search(spec, engine, observe).run()
+    exploration.is_resumed = is_resumed
     if pattern_files:
         bundled = {each.name for each in read_patterns(bundled_files)}
         own = [each for each in patterns if each.name not in bundled]

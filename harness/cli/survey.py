@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,13 +9,13 @@ from msgspec.structs import replace
 
 from ..api.errors import UserError
 from ..api.text.formatting import join_names_as_english_list, shorten_path
-from ..api.text.masking import mask_secrets_in_text
 from ..tools.explore.results import Exploration
 from ..tools.explore.suite_file import write_suite
 from ..tools.explore.suite_survey import SuiteSurvey
 from ..tools.explore.survey import Survey
 from .progress import Progress
 from .search_progress import SearchProgress
+from .search_summary import format_resume_command
 from .unused_options import print_warning
 
 
@@ -52,7 +50,7 @@ def search_after_survey(
         write_suite(survey, suite)  # The deeper search may end with an error.
     exploration = Exploration(strategy="enumerate", interrupted=survey.loop.interrupted)
     try:
-        if not survey.loop.is_stopping:
+        if survey.may_search_deeper:
             exploration = search()
     except UserError as error:
         if not survey.found:
@@ -60,7 +58,7 @@ def search_after_survey(
         print_warning(f"the deeper search has ended: {error}")
     if isinstance(survey, SuiteSurvey):
         deeper = [found for found in exploration.found if found[0].signature not in survey.found]
-        exploration.suite = replace(write_suite(survey, suite, deeper), resume=_format_resume_command())
+        exploration.suite = replace(write_suite(survey, suite, deeper), resume=format_resume_command())
     survey.add_to(exploration)
     return exploration
 
@@ -70,10 +68,3 @@ def _describe_progress(survey: Survey, possible: int) -> str:
     text = f"{survey.runs} of {possible} short runs finished" + f", and {extra} more" * bool(extra)
     running = [f"{run.workload} {run.describe_faults()}" for run in survey.running.values()]
     return f"{text}; waiting for {join_names_as_english_list(running)}" if running else text
-
-
-def _format_resume_command() -> str:
-    words = [word for word in sys.argv[1:] if word != "--resume"]
-    if "explore" not in words:  # The search was not started from a shell.
-        return "the same command with --resume"
-    return mask_secrets_in_text(shlex.join(["chaos", *words, "--resume"]))

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from ..api.text.formatting import MAX_NAMES, shorten_path
+from ..api.text.formatting import MAX_NAMES, format_count, shorten_path
 from ..campaign.runs import Finding
 from ..faults.implied_kinds import includes_kinds
 from ..run.checking.signatures import list_faults
 from ..run.stored import store
 from ..tools.explore.causes import abbreviate_names
 from ..tools.explore.cells import NO_FAILOVER, Cell
+from ..tools.explore.crashes import find_function, locate_crash
 from ..tools.explore.results import Exploration
+from ..tools.explore.suite_file import describe_history
 
 Details = list[tuple[str, str]]
 Described = tuple[Finding, str | None, Details]
@@ -20,18 +22,17 @@ Described = tuple[Finding, str | None, Details]
 
 
 def merge_findings(findings: Sequence[Described], exploration: Exploration) -> list[Described]:
-    """Merge the anomalies of one run, and the runs that one omission of the suite avoids.
+    """Merge the anomalies of one run, the runs that one omission of the suite avoids, and alike crashes.
 
     The first of each group stands for it, and lists the others.
     """
     causes = exploration.suite.causes if exploration.suite else {}
     cells = {each.folder: each for each in exploration.short_runs if each.folder}
-    groups: dict[object, list[Described]] = {}
-    for at, each in enumerate(findings):
-        groups.setdefault(causes.get(each[1] or "", each[1]) or at, []).append(each)
     merged = []
-    for cause, group in groups.items():
+    for cause, group in _group(findings, causes, merges_runs=bool(exploration.survey)).items():
         (finding, folder, details), *others = sorted(group, key=lambda each: each[1] != cause)
+        # Further crashes add only their signatures, and their functions if those differ.
+        others = [other for other in others if not (locate_crash(finding) and other[0].name == finding.name)]
         names: dict[str | None, dict[str, None]] = {}
         for other, place, _ in others:
             names.setdefault(place, {})[other.name] = None
@@ -50,8 +51,29 @@ def merge_findings(findings: Sequence[Described], exploration: Exploration) -> l
             rest = [("note", note), *(("ran" if label == "cause" else label, text) for label, text in rest)]
         if folder and not cell and all(label != "fault" for label, _ in rest):
             rest = [*_describe_control(finding, Path(folder), exploration.short_runs), *rest]
-        merged.append((finding, folder, [*also, *signatures, *rest]))
+        functions = dict.fromkeys(("function", name) for x, *_ in group if (name := find_function(x)))
+        merged.append((finding, folder, [*functions, *also, *signatures, *rest]))
     return merged
+
+
+def _group(
+    findings: Sequence[Described], causes: Mapping[str, str], *, merges_runs: bool
+) -> dict[object, list[Described]]:
+    """Group the findings by the directory of the run that stands for their bug, or else by their position."""
+    keys = [
+        (merges_runs and causes.get(folder or "", folder or "")) or at
+        for at, (_, folder, _) in enumerate(findings)
+    ]
+    sites = [locate_crash(finding) for finding, *_ in findings]
+    # The short runs come first, because they show whether a crash needs a fault.
+    firsts: dict[str, object] = {}
+    for at in sorted(range(len(findings)), key=lambda at: keys[at] not in causes.values()):
+        firsts.setdefault(sites[at], keys[at])
+
+    groups: dict[object, list[Described]] = {}
+    for found, key, site in zip(findings, keys, sites, strict=True):
+        groups.setdefault(firsts[site] if site else key, []).append(found)
+    return groups
 
 
 def _describe_others(names: Sequence[str], cell: Cell | None, is_other_run: bool) -> str:
@@ -70,19 +92,26 @@ def _describe_cell(cell: Cell, finding: Finding) -> Iterator[tuple[str, str]]:
         yield "fault", "none: the anomaly came before the run's first fault"
     elif finding.signature == NO_FAILOVER:
         yield "fault", f"{cell.fault} of the leader"
-    elif cell.control == "passed":
-        yield "fault", f"{cell.fault}: the same run of {cell.workload} passed without it"
+    elif cell.control == "passed" and (seen := cell.evidence):
+        counts = (
+            f"{cell.workload} showed this in {seen.hits} of {format_count(seen.runs, 'run')} with "
+            f"{cell.fault}, and in {seen.hits_without} of {seen.runs_without} without faults"
+        )
+        suspect = cell.fault if seen.is_proven else "not established, because chance may explain it"
+        yield "fault", f"{suspect}: {counts}"
     elif cell.control == "failed":
         yield "fault", f"the run had {cell.fault}, but {cell.workload} also fails without faults"
     else:
         yield "fault", f"the run had {cell.fault}, but was not repeated without it"
+    if history := describe_history([cell]):
+        yield "history", history
     if cell.trigger:
         yield "option", cell.trigger
 
 
 def _describe_control(finding: Finding, folder: Path, cells: Sequence[Cell]) -> Details:
     """Compare a finding of the deeper search with the short runs of its workload that had no faults."""
-    if not (folder / store.SPEC).exists():
+    if not (cells and (folder / store.SPEC).exists()):
         return []
     workload = store.read_run_spec(folder).workload
     calm = [cell for cell in cells if cell.workload == workload and not cell.has_faults]
@@ -95,8 +124,8 @@ def _describe_control(finding: Finding, folder: Path, cells: Sequence[Cell]) -> 
 
 def _find_failed_restart(folder: Path, cells: Sequence[Cell]) -> Cell | None:
     """Return a short run that fails for a restart which a run with further faults has too."""
-    if not (folder / store.SPEC).exists():  # The run of a resumed search may have been deleted.
+    failed = [each for each in cells if each.is_blamed and each.fault in ("stop", "kill")]
+    if not (failed and (folder / store.SPEC).exists()):  # The run of a resumed search may have been deleted.
         return None
     kinds = list_faults(store.read_run_history(folder)).keys()
-    failed = (each for each in cells if each.control == "passed" and each.fault in ("stop", "kill"))
     return next((x for x in failed if includes_kinds(kinds, [x.fault]) and kinds - {x.fault}), None)

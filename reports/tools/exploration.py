@@ -14,7 +14,7 @@ from ...harness.api.text.masking import mask_secrets_in_text
 from ...harness.files.atomic_write import write_atomically
 from ...harness.tools.explore.results import Exploration
 from ..html import REPORT, _read_report_asset_file, get_jinja_environment
-from .survey import build_table, describe_suite, format_adoption, list_notes
+from .survey import build_table, describe_suite, format_adoption, list_legend, list_notes
 
 
 def write_search_page(
@@ -30,7 +30,8 @@ def write_search_page(
 
     style = Markup("".join(_read_report_asset_file(f"templates/{name}.css") for name in ("style", "search")))
     values = {"search": search, "title": title, "verdict": verdict, "findings": findings}
-    values |= {"table": build_table(search.survey), "notes": list(list_notes(search.survey))}
+    runs = search.short_runs
+    values |= {"table": build_table(runs), "notes": [*list_legend(runs), *list_notes(runs)]}
     if search.suite:
         values["suite_path"] = shorten_path(search.suite.path)
         values |= {"suite_size": describe_suite(search.suite), "adoption": format_adoption(search.suite)}

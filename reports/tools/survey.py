@@ -11,19 +11,46 @@ from ...harness.api.errors import UserError
 from ...harness.api.text.formatting import format_count, shorten_path
 from ...harness.campaign.ci.suite import OWN_FILE, find_suite_file
 from ...harness.files.first_error import PORT_IN_USE
-from ...harness.tools.explore.cells import BUSY, FAILOVERS, NO_FAILOVER, Cell
+from ...harness.tools.explore.cells import BUSY, CALM, FAILOVERS, LONG, NO_FAILOVER, Cell
 from ...harness.tools.explore.results import WrittenSuite
+from ...harness.tools.explore.suite_file import describe_history
 from ...harness.tools.explore.triggers import format_flags
-from ..advice import replace_control_characters
+from ..advice import Line, replace_control_characters
+
+UNBLAMED = "(failed): too few runs show that the fault is the cause, or the failure needs no fault"
+MEANINGS = {
+    BUSY: "up to ten quick kills, while the clients write as fast as they can",
+    LONG: "20 s or more of writes at full speed, and then restarts",
+}
+SEVERITIES = ("not run", "passed", "accepted", "unknown", "failed")
 
 
-def build_table(cells: Sequence[Cell]) -> list[list[str]]:
-    """Return the heading, and a row for each workload. A dash marks a run that is not planned."""
-    faults = sorted(dict.fromkeys(cell.fault for cell in cells), key=lambda fault: fault == BUSY)
-    rows: dict[str, dict[str, str]] = {}
-    for cell in (cell for cell in cells if not cell.is_trial):
-        rows.setdefault(cell.workload, dict.fromkeys(faults, "-"))[cell.fault] = _format_status(cell)
+def build_table(runs: Sequence[Cell]) -> list[list[str]]:
+    """Return the heading, and a row for each workload with its worst run under each fault.
+
+    A dash marks a run that is not planned.
+    """
+    columns = (run.fault if run.has_faults else CALM for run in runs)
+    faults = sorted(dict.fromkeys(columns), key=lambda fault: fault in MEANINGS)
+    rows: dict[str, dict[str, str]] = {run.workload: dict.fromkeys(faults, "-") for run in runs}
+    for (workload, fault), run in _select_worst(runs).items():
+        rows[workload][fault] = _format_status(run)
     return [["workload", *faults], *([name, *row.values()] for name, row in rows.items())]
+
+
+def _select_worst(runs: Sequence[Cell]) -> dict[tuple[str, str], Cell]:
+    # A run without a verdict says nothing once a repetition has one.
+    decided = {(run.place, run.seed_offset) for run in runs if run.has_passed or run.has_failed}
+    alike: dict[tuple[str, str], list[Cell]] = {}
+    for run in runs:
+        if run.status != "unknown" or (run.place, run.seed_offset) not in decided:
+            alike.setdefault((run.workload, run.fault if run.has_faults else CALM), []).append(run)
+    return {
+        place: max(
+            group, key=lambda run: (SEVERITIES.index(run.status), not run.lacks_only_failover, run.is_blamed)
+        )
+        for place, group in alike.items()
+    }
 
 
 def _format_status(cell: Cell) -> str:
@@ -35,33 +62,44 @@ def _format_status(cell: Cell) -> str:
 
 
 def _is_unexplained(cell: Cell) -> bool:
-    return cell.has_failed and cell.has_faults and cell.control != "passed" and not cell.lacks_only_failover
+    return cell.has_failed and cell.has_faults and not (cell.is_blamed or cell.lacks_only_failover)
 
 
-def list_notes(cells: Sequence[Cell]) -> Iterator[str]:
-    """Yield the options that provoke failures, and the reasons why runs have no verdict."""
-    if any(map(_is_unexplained, cells)):
-        yield "(failed): the fault is not blamed, because the run has not passed without it"
-    if any(cell.is_omitted for cell in cells):
+def list_legend(runs: Sequence[Cell]) -> Iterator[str]:
+    """Yield the meaning of each word of the table that does not explain itself."""
+    shown = _select_worst(runs).values()
+    if any(map(_is_unexplained, shown)):
+        yield UNBLAMED
+    if any(cell.is_omitted for cell in shown):
         yield "omitted: not run, because the workload fails without faults"
+    for fault, meaning in MEANINGS.items():
+        if any(cell.fault == fault for cell in shown):
+            yield f"{fault}: {meaning}"
+
+
+def list_notes(runs: Sequence[Cell]) -> Iterator[str]:
+    """Yield the limits of what the runs have tested, and the reasons why some have no verdict."""
+    cells = [run for run in runs if not (run.is_trial or run.is_extra)]
     replaced = {cell.fault for cell in cells if cell.has_takeover or NO_FAILOVER in cell.findings}
     remarks = {cell.fault: cell.failover for cell in cells if cell.failover and cell.fault in FAILOVERS}
     yield from (f"{fault}: {remark}" for fault, remark in remarks.items() if fault not in replaced)
-    yield from (f"{each.workload}: {each.trigger}" for each in cells if each.trigger)
+    # A failure that is not accepted has its trigger among the details of its finding.
+    yield from (f"{cell.workload}: {cell.trigger}" for cell in cells if cell.trigger and not cell.has_failed)
     reduced: dict[tuple[str, str], list[str]] = {}
-    for cell in (each for each in cells if each.without and not each.is_trial):
+    for cell in (cell for cell in cells if cell.without):
         reduced.setdefault((cell.workload, format_flags(cell.without)), []).append(cell.fault)
     for (workload, flags), faults in reduced.items():
         yield f"{workload} ({', '.join(faults)}) ran with {flags}"
-    for cell in (each for each in cells if each.reason):
+    if history := describe_history(run for run in runs if run.has_passed):
+        yield f"{LONG}: {history}; a snapshot or a segment that needs more is untested"
+
+    for cell in (cell for cell in _select_worst(runs).values() if cell.reason):
         what = f"{cell.workload} cannot run" if cell.status == "not run" else f"{cell.workload}, {cell.fault}"
         place = f" ({shorten_path(cell.folder)})" if cell.folder else ""
         yield replace_control_characters(f"{what}: {_summarize(cell.reason)}{place}")
-    if any(re.search(PORT_IN_USE, cell.reason, re.IGNORECASE) for cell in cells):
+    if any(re.search(PORT_IN_USE, run.reason, re.IGNORECASE) for run in runs):
         yield "if the server listens on a port that chaos does not choose, declare it in `fixed_ports`"
-    if any(cell.fault == BUSY for cell in cells):
-        yield f"{BUSY}: up to ten quick kills, while the clients write as fast as they can"
-    if left := sum(each.is_missing for each in cells):
+    if left := sum(cell.is_missing for cell in cells):
         yield f"the search ended before {left} of the short runs: continue it with --resume"
 
 
@@ -70,14 +108,6 @@ def _summarize(reason: str) -> str:
     first, *rest = reason.splitlines()
     log = [line.strip() for line in rest if line.strip() and not line.startswith("note: ")]
     return f"{first} {log[-1]}" if log and first.endswith(":") else first
-
-
-def format_survey(cells: Sequence[Cell]) -> str:
-    table = build_table(cells)
-    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    return "\n".join(
-        [*("  ".join(map(str.ljust, row, widths)).rstrip() for row in table), *list_notes(cells)]
-    )
 
 
 def describe_suite(suite: WrittenSuite) -> str:
@@ -100,14 +130,18 @@ def format_adoption(suite: WrittenSuite) -> str:
     return f"chaos ci {path}  # then copy its tests to {own}"
 
 
-def format_suite(suite: WrittenSuite) -> str:
-    lines = [f"suite  {shorten_path(suite.path)} has {describe_suite(suite)}"]
-    lines += [replace_control_characters(f"       it {sentence}") for sentence, _ in suite.omissions]
-    for state, bugs in (("not tested", suite.known_bugs), ("still tested", suite.tested_bugs)):
-        for summary, command in bugs:
-            lines += [replace_control_characters(f"known  and {state}: {summary}"), f"       {command}"]
+def list_suite_lines(suite: WrittenSuite) -> Iterator[Line]:
+    """Yield what a suite has and what it omits. The findings have the commands that show its known bugs."""
+    yield Line("suite", f"{shorten_path(suite.path)} has {describe_suite(suite)}")
+    yield from (Line("", f"it {sentence}") for sentence, _ in suite.omissions)
+    if suite.known_bugs:
+        yield Line("", f"it lists {format_count(len(suite.known_bugs), 'known bug')}, which it does not test")
+    yield from (Line("", f"it still tests a known bug: {summary}") for summary, _ in suite.tested_bugs)
+
+
+def suggest_next_step(suite: WrittenSuite) -> Line:
     if not suite.is_confirmed:
-        lines.append(f"next   {suite.resume}  # confirms the suite")
-    elif suite.tests:
-        lines.append(f"adopt  {format_adoption(suite)}")
-    return "\n".join(lines)
+        return Line("next", f"confirm the suite: {suite.resume}", is_command=True)
+    if not suite.tests:
+        return Line("next", "fix these bugs, and search again")
+    return Line("next", f"adopt the suite: {format_adoption(suite)}", is_command=True)

@@ -25,6 +25,8 @@ COMMANDS = {
     "runs bad": "1 run, ",
     "compare good/latest bad/latest": "the first run passed, ",
     "shrink bad/latest --runs 6 --jobs 1": "lost-write: ",
+    f"explore {SMALL} --strategy mutate --runs 1 --jobs 1": "valid: ",
+    f"explore {LOSING} --strategy mutate --runs 1 --jobs 1": "invalid: ",
     "list": "chaos has ",
     "doctor --on local": "ready: local",
 }

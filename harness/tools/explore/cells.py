@@ -9,6 +9,7 @@ import msgspec
 from ...api.failures import CONTRACT_CHECK, STALL
 from ...api.settings import Value
 from ...campaign.runs import Finding
+from .evidence import Evidence
 
 CALM = "none"
 CONTROL = "control"
@@ -16,7 +17,12 @@ CONTROL = "control"
 BUSY = "busy-kills"
 """Quick kills at the highest load, which strike a server in the middle of its writes."""
 BUSY_CONTROL = "busy-control"
-FAULTLESS = (CALM, CONTROL, BUSY_CONTROL)
+LONG = "long-history"
+"""Restarts after many writes, which a server must recover from a snapshot or from several segments."""
+LONG_CONTROL = "long-control"
+OWN_CONTROLS = {BUSY: BUSY_CONTROL, LONG: LONG_CONTROL}
+"""The runs at full speed, and their controls."""
+FAULTLESS = (CALM, CONTROL, *OWN_CONTROLS.values())
 FAILOVERS = ("kill", "partition", "pause")
 """The faults that are held until another node takes over. Their tests keep the probes, to measure outages."""
 NO_FAILOVER = f"{STALL}:no-failover"
@@ -41,7 +47,7 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     without: dict[str, Value] = {}
     """The settings that turn off options of the workload in this run."""
     is_trial: bool = False
-    """True if the run repeats a failure with fewer options. It has no place in the table."""
+    """True if the run repeats a failure with fewer options."""
     is_partial: bool = False
     """True if an anomaly has ended the run early, so that others may be missing."""
     trigger: str = ""
@@ -53,10 +59,16 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
     masked: list[str] = []
     """The signatures of the wrong replies that the findings may explain."""
     is_extra: bool = False
-    """True if the run was made for the suite. It has no place in the table."""
+    """True if the run was made for the suite."""
     seed_offset: int = 0
     control: Literal["", "passed", "failed"] = ""
     """For a failure under a fault, the result without that fault."""
+    evidence: Evidence | None = None
+    """For such a failure, how often it has occurred with the fault and without it."""
+    is_blamed: bool = False
+    """True if enough runs show that the failure needs its fault."""
+    writes: int | None = None
+    """In `long-history`, the acknowledged writes that preceded the first restart."""
     early: list[str] = []
     """The signatures of the findings that were complete before the first fault began."""
     failover: str = ""
@@ -115,4 +127,4 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True):
 
 def name_control(fault: str) -> str:
     """Return the name of the run that is like the one with this fault, but has none."""
-    return BUSY_CONTROL if fault == BUSY else CONTROL
+    return OWN_CONTROLS.get(fault, CONTROL)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...api.config.profiles import merge_profile_with_user_settings
@@ -17,6 +17,12 @@ def get_fixed_settings(spec: Spec, plan: Plan) -> Mapping[str, Any]:
         spec.profile, spec.settings, spec.system, plan.system, plan.workload
     )
     return {**plan.system.get_dependent_defaults(given), **given}
+
+
+def list_adapter_settings(plan: Plan) -> Collection[str]:
+    """Return the settings to which an adapter file gives its own default, often for a limit of its server."""
+    adapter = getattr(plan.system, "adapter", None)
+    return () if adapter is None else tuple(adapter.get("settings", {}))
 
 
 def list_costs(plan: Plan, **fields: Any) -> list[Cost]:

@@ -16,7 +16,9 @@ import msgspec
 from msgspec.structs import replace
 
 from ...api.settings import Value
-from .cells import BUSY, CALM, FAULTLESS, Cell, name_control
+from .cells import BUSY, CALM, FAULTLESS, LONG, OWN_CONTROLS, Cell, name_control
+from .crashes import list_symptoms
+from .evidence import Evidence
 
 Settings = Mapping[str, Value]
 
@@ -24,7 +26,10 @@ STORING = ("produce", "write-once", "set", "messages", "log")
 """The workloads that only store values and read all of them back. A fault that fails one concerns all."""
 STORAGE = "storage"
 WRITERS = (STORAGE, *STORING)
-"""The workloads for the busy kills, of which the first that can run gets them."""
+FULL_SPEED = {BUSY: WRITERS, LONG: STORING}
+"""The workloads for each run at full speed, of which the first that can run gets it. `storage` overwrites a
+few keys, which would hide the loss of an old history.
+"""
 RESTARTS = ("stop", "kill", "power", "power-all")
 """Each one does all the harm of those before it."""
 SILENCES = ("partition", "pause")
@@ -39,6 +44,8 @@ class Row(NamedTuple):
     choices: Sequence[Settings]
     relatives: Sequence[str] = ()
     """The workloads that use a part of this one's features, or all of them and more."""
+    is_former: bool = False
+    """True if release 0.14 or earlier began the search. Its rules then stay, or its suite would change."""
 
 
 class Request(NamedTuple):
@@ -60,6 +67,8 @@ class Omission(msgspec.Struct, frozen=True):
     workload: str
     faults: Sequence[str] = ()
     settings: Settings = {}
+    only_under: Sequence[str] = ()
+    """The faults whose tests get the `settings`, unless all tests of the workload do."""
 
     def covers(self, workload: str, fault: str) -> bool:
         is_removed = fault in self.faults or not (self.faults or self.settings)
@@ -83,6 +92,8 @@ class Draft:
     omissions: list[Omission] = field(default_factory=list)
     settings: dict[str, Settings] = field(default_factory=dict)
     """The settings of each workload that the suite has."""
+    cures: dict[tuple[str, str], Settings] = field(default_factory=dict)
+    """The settings that replace those in one test, because it has shown a bug that the others have not."""
     questions: list[Request] = field(default_factory=list)
     """The runs that show how to avoid a failure."""
     confirmations: list[Request] = field(default_factory=list)
@@ -90,6 +101,9 @@ class Draft:
     @property
     def is_confirmed(self) -> bool:
         return not self.questions and all(each.seeds > 1 for each in self.entries)
+
+    def get_settings(self, workload: str, fault: str) -> Settings:
+        return self.cures.get((workload, fault), self.settings[workload])
 
     def omits(self, workload: str, fault: str) -> bool:
         return any(omission.covers(workload, fault) for omission in self.omissions)
@@ -114,7 +128,7 @@ def draft_suite(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Draft:
 
     for workload, fault in _choose_tests(rows, workloads, own_runs):
         if not draft.omits(workload, fault):
-            test = Request(workload, fault, draft.settings[workload])
+            test = Request(workload, fault, draft.get_settings(workload, fault))
             _confirm(draft, test, rows[workload], own_runs[workload])
     return draft
 
@@ -133,17 +147,17 @@ def _choose_tests(
         own = (doubt for doubt in doubts if workload in (doubt.workload, doubt.cell.workload))
         return any(doubt.covers(workload, fault) for doubt in own)
 
-    tested = {BUSY}
+    tested = {*FULL_SPEED}
     writers = []
-    for name in (name for name in WRITERS if name in rows and BUSY in rows[name].faults):
-        writers.append(name)
-        if not is_in_doubt(name, BUSY):
-            break
+    for fault, candidates in FULL_SPEED.items():
+        for name in (name for name in candidates if name in rows and fault in rows[name].faults):
+            writers.append((name, fault))
+            if not is_in_doubt(name, fault):
+                break
     for name in workloads:
         faults = rows[name].faults
         wanted = {CALM, "kill", *faults} - (tested - {CALM, "kill"})
-        if name in writers:
-            wanted.add(BUSY)
+        wanted.update(fault for writer, fault in writers if writer == name)
         for fault in (fault for fault in DISTURBANCES if fault in faults):
             wanted.add(fault)
             if not any(doubt.covers(name, fault) for doubt in doubts):
@@ -169,13 +183,28 @@ def _avoid_failures(draft: Draft, workload: str, row: Row, runs: Sequence[Cell])
 
     level = 0
     for failure in failures:
-        if _find_level(row, failure) < level or draft.omits(workload, failure.fault):
+        current = draft.cures.get(failure.place, row.choices[level])
+        if _find_level(row, failure) < row.choices.index(current) or draft.omits(workload, failure.fault):
             continue
-        if (cure := _find_cure(draft, row, failure, runs)) is not None:
-            added = {name: x for name, x in row.choices[cure].items() if row.choices[level].get(name) != x}
+        if (cure := _find_cure(draft, row, failure, runs)) is None:
+            continue
+        added = {name: value for name, value in row.choices[cure].items() if current.get(name) != value}
+        if failure.has_faults and not row.is_former:
+            draft.cures[failure.place] = row.choices[cure]
+            _add_cure(draft, failure, added)
+        else:
             draft.omissions.append(Omission(failure, workload, settings=added))
             level = cure
     draft.settings[workload] = row.choices[level]
+
+
+def _add_cure(draft: Draft, failure: Cell, settings: Settings) -> None:
+    """Note the settings of one test. The failures of a workload that the same settings avoid are one bug."""
+    for at, known in enumerate(draft.omissions):
+        if known.only_under and (known.workload, known.settings) == (failure.workload, settings):
+            draft.omissions[at] = replace(known, only_under=[*known.only_under, failure.fault])
+            return
+    draft.omissions.append(Omission(failure, failure.workload, settings=settings, only_under=[failure.fault]))
 
 
 def _is_unavoidable(row: Row, failure: Cell, runs: Sequence[Cell]) -> bool:
@@ -186,7 +215,13 @@ def _is_unavoidable(row: Row, failure: Cell, runs: Sequence[Cell]) -> bool:
         return True
     # A rare failure passes by chance with any setting, and would then fail the suite now and again.
     is_single = sum(run.fault == failure.fault and not run.has_passed for run in runs) == 1
-    return failure.has_faults and is_single and any(run.has_passed for run in _select(runs, _repeat(failure)))
+    has_passed = any(run.has_passed for run in _select(runs, _repeat(failure)))
+    return _must_recur(row, failure) and is_single and has_passed
+
+
+def _must_recur(row: Row, failure: Cell) -> bool:
+    """Return True if a setting counts as the cure of this failure only once that has occurred twice."""
+    return failure.has_faults or not row.is_former
 
 
 def _list_doubts(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Iterator[Omission]:
@@ -215,7 +250,7 @@ def _omit(failure: Cell, row: Row) -> Omission:
     if fault in RESTARTS:
         alike = list(RESTARTS[RESTARTS.index(fault) :])
     if "kill" in alike:
-        alike.append(BUSY)
+        alike += FULL_SPEED
     return Omission(failure, "" if workload in WRITERS else workload, [x for x in alike if x in row.faults])
 
 
@@ -244,7 +279,7 @@ def _find_cure(draft: Draft, row: Row, failure: Cell, runs: Sequence[Cell]) -> i
     if not levels or not passes(levels[-1]):
         return None
     is_repeated = sum(run.status != "unknown" for run in _select(runs, _repeat(failure))) > 1
-    if failure.has_faults and sum(run.has_failed for run in alike) == 1 and not is_repeated:
+    if _must_recur(row, failure) and sum(run.has_failed for run in alike) == 1 and not is_repeated:
         draft.questions.append(_repeat(failure))
         return None
     for level in levels:
@@ -296,6 +331,27 @@ def find_control(failure: Cell, runs: Sequence[Cell]) -> Cell | None:
 def request_control(failure: Cell, runs: Sequence[Cell]) -> Request | None:
     """Return the run that shows whether a failure needs its fault, unless that is known."""
     return None if find_control(failure, runs) else _get_control(failure)
+
+
+def weigh_fault(failure: Cell, runs: Sequence[Cell]) -> Evidence:
+    """Count how often a failure has occurred in the runs like it, with its fault and without any."""
+    symptoms = list_symptoms(failure)
+
+    def list_hits(*faults: str) -> list[bool]:
+        alike = [x for x in runs if (x.workload, x.without) == (failure.workload, failure.without)]
+        hits = [(run, not symptoms.isdisjoint(list_symptoms(run))) for run in alike if run.fault in faults]
+        # A run that another anomaly has ended early has not looked for this one.
+        return [hit for run, hit in hits if hit or run.has_passed or (run.has_failed and not run.is_partial)]
+
+    # The first run without faults is too short to stand for one at full speed.
+    calm = [] if failure.fault in OWN_CONTROLS else [CALM]
+    return Evidence.count(list_hits(failure.fault), list_hits(name_control(failure.fault), *calm))
+
+
+def request_evidence(failure: Cell, runs: Sequence[Cell]) -> Request | None:
+    """Return the next run that may show whether a failure needs its fault."""
+    side = weigh_fault(failure, runs).choose_next_run()
+    return None if side is None else _repeat(failure) if side == "with" else _get_control(failure)
 
 
 def find_omission(omissions: Sequence[Omission], run: Cell) -> Omission | None:

@@ -131,6 +131,10 @@ class Exploration(msgspec.Struct, kw_only=True):
     """The short runs with which the search of an adapter began."""
     extra_runs: list[Cell] = []
     """The short runs that have shaped and confirmed the suite."""
+    blocking: list[str] = []
+    """The directories of the runs whose crashes without faults have ended the search."""
+    is_resumed: bool = False
+    """True if `runs` may include those of an earlier command. `seconds` never does."""
     suite: WrittenSuite | None = None
     accept: list[str] = []
     """The signatures that accept all findings."""

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -28,9 +27,11 @@ from ...run.planning.overtime import OVERTIME
 from ...run.planning.plan import Plan
 from ...run.stored import store
 from .causes import find_proof_ns
-from .cells import BUSY, CALM, NO_FAILOVER, Cell
+from .cells import BUSY, CALM, LONG, NO_FAILOVER, Cell
 from .enumeration.repertoire import find_repertoire
-from .variants import CLIENT_FACTORS, RATE_FACTORS, apply_if_safe, is_durable, list_offered_values
+from .long_history import count_writes_before_restart, plan_long_history
+from .shapes import broaden_load
+from .variants import is_durable, list_offered_values
 
 NEMESES = {
     "kill": "kill",
@@ -85,6 +86,10 @@ def run_job(job: Job) -> Cell:
     cell = replace(job.cell, accepted=sorted(set(map(get_signature, allowed)) - {""}))
     if failovers := result.tested and result.tested.failovers:
         cell = replace(cell, failover=failovers.untested, has_takeover=not failovers.untested)
+    if cell.fault == LONG and outcome.history:
+        cell = replace(cell, writes=count_writes_before_restart(outcome.history))
+        if not (findings or result.interrupted) and (reason := _explain_missing_restarts(result)):
+            return replace(cell, status="unknown", reason=reason, folder=str(outcome.folder))
     if not findings and (result.interrupted or result.verdict is Verdict.VALID):
         store.remove_run_directory(outcome.folder)
         return (
@@ -94,8 +99,9 @@ def run_job(job: Job) -> Cell:
         )
 
     failures = store.read_failures(outcome.folder)
-    if (history := outcome.history) and (starts := list_faults(history).values()):
-        early = (found for found in anomalies if find_proof_ns(found, history, failures) < min(starts))
+    if cell.has_faults and (history := outcome.history) is not None:
+        starts = list_faults(history).values()
+        early = (x for x in anomalies if not starts or find_proof_ns(x, history, failures) < min(starts))
         cell = replace(cell, early=sorted(set(map(get_signature, early))))
     # A new anomaly also turns the accepted replies into remarks, but it has not cured them.
     replies = (failure.signature for failure in failures if failure.kind == IMPOSSIBLE_REPLY)
@@ -117,6 +123,16 @@ def _explain_unknown(result: RunResult) -> str:
     return result.reason or "; ".join(result.remarks)
 
 
+def _explain_missing_restarts(result: RunResult) -> str:
+    """Return why a valid run has not tested its restarts, if it has left some out."""
+    kills = result.tested.faults.get("kill") if result.tested and result.verdict is Verdict.VALID else None
+    if kills is None or kills.fired == kills.scheduled:
+        return ""
+    return (
+        f"only {kills.fired} of {kills.scheduled} restarts happened, because the cluster was slow to recover"
+    )
+
+
 def _find_missing_failover(result: RunResult) -> Finding | None:
     failovers = result.tested and result.tested.failovers
     if not (failovers and failovers.waited_in_vain_s):
@@ -136,7 +152,7 @@ def list_runs(spec: Spec, plan: Plan) -> Iterator[tuple[str, Spec]]:
         for name, values in list_offered_values(spec, plan).items()
         if name in plan.workload.explored_settings
     }
-    yield CALM, replace(_broaden(spec, plan, offered), time_limit_ms=CALM_MS)
+    yield CALM, replace(broaden_load(spec, plan, offered), time_limit_ms=CALM_MS)
 
     # A short run has few faults, so each should meet many concurrent requests for the same data.
     focus = {name: values[0] for name, values in offered.items()}
@@ -167,23 +183,7 @@ def list_runs(spec: Spec, plan: Plan) -> Iterator[tuple[str, Spec]]:
         length_ms = (BUSY_KILLS + 1) * BUSY_GAP_MS
         busy = replace(spec, schedule=_schedule_busy_kills(plan), time_limit_ms=length_ms, settings=settings)
         yield BUSY, replace(busy, rate=spec.rate or UNTHROTTLED)
-
-
-def _broaden(spec: Spec, plan: Plan, offered: Mapping[str, Sequence[Any]]) -> Spec:
-    """Return the test with the most clients, the highest rate and the largest sizes of any later run.
-
-    A bug that needs no fault would otherwise first show in a run with one, and be blamed on it.
-    """
-    config = plan.spec.config
-    # Each key or partition must get as many requests as in the runs that have few of them.
-    spread = max((config[name] / values[0] for name, values in offered.items()), default=1)
-    rate = min(UNTHROTTLED, plan.spec.rate * max(RATE_FACTORS) * max(1, spread))
-    choices = {name: max(values) for name, values in offered.items() if max(values) > config[name]}
-    choices["rate"] = spec.rate or rate
-    choices["concurrency"] = spec.concurrency or plan.spec.concurrency * max(CLIENT_FACTORS)
-    for name, value in choices.items():
-        spec = apply_if_safe(spec, plan, name, value)
-    return spec
+        yield LONG, plan_long_history(spec, plan)
 
 
 def _schedule_busy_kills(plan: Plan) -> Schedule:

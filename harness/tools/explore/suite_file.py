@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,8 @@ from ...campaign.runs import Finding
 from ...files.atomic_write import write_atomically
 from ...run.secrets import mask_secrets_in_spec
 from .causes import abbreviate_names
-from .cells import BUSY, CALM, Cell
+from .cells import CALM, LONG, Cell
+from .crashes import find_function, group_crashes, list_sites, list_symptoms, locate_crash
 from .omissions import Draft, Entry, Omission, find_omission
 from .results import WrittenSuite
 from .suite_survey import SuiteSurvey
@@ -32,7 +33,8 @@ HEADER = """\
 # Written by `chaos explore`. Run it with `chaos ci FILE`, in the directory of that search.
 # One workload meets every fault. Each other one meets a kill, and one fault that restarts nothing.
 # What is omitted here goes untested. After you have fixed a bug, search again for a larger suite.
-# Only the tests of failovers measure outages. In the others, "probe.interval.ms" = 0 turns that off.
+# Only the tests of failovers send probes. With "probe.interval.ms" = 0, the outages of the others are
+# those that the workload's own operations saw.
 """
 ALWAYS_WRITTEN = ("system", "workload", "backend", "nodes")
 UNCONFIRMED = ("the search ended before this test had passed", "the search ran this test with only one seed")
@@ -46,8 +48,12 @@ def write_suite(survey: SuiteSurvey, path: Path, deeper: Found = ()) -> WrittenS
     """
     draft = survey.draft()
     causes = _group_failures(survey, draft)
+    sites = list_sites(survey.records)
+    deeper = [found for found in deeper if locate_crash(found[0]) not in sites]
     known_bugs = [*_list_avoided(survey, draft, causes), *_list_deeper(deeper)]
-    omissions = [(describe_omission(each), each.cell.command) for each in draft.omissions]
+    omissions = [
+        (describe_omission(each, is_former=survey.is_former), each.cell.command) for each in draft.omissions
+    ]
 
     parts = [HEADER]
     for sentence, command in omissions:
@@ -56,7 +62,10 @@ def write_suite(survey: SuiteSurvey, path: Path, deeper: Found = ()) -> WrittenS
     for summary, command in known_bugs:
         keys = {"summary": mask_secrets_in_text(summary), "command": mask_secrets_in_text(command)}
         parts.append(_comment("Known and not tested:") + _format_table("known-bugs", keys))
-    parts += [_format_test(each, survey.build_spec(*each[:3])) for each in draft.entries]
+    for entry in draft.entries:
+        runs = [run for run in survey.records if run.place == entry[:2] and run.has_passed]
+        remark = _comment(f"In the search, {describe_history(runs)}.") if describe_history(runs) else ""
+        parts.append(remark + _format_test(entry, survey.build_spec(*entry[:3])))
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomically(path, "\n".join(parts).encode(errors="replace"))
@@ -81,20 +90,29 @@ def _group_failures(survey: SuiteSurvey, draft: Draft) -> dict[str, str]:
     failed = [run for run in survey.list_judged() if run.has_failed]
     # The contract checks come after the workload, so they explain no other failure.
     avoiding = [omission for omission in draft.omissions if FINAL_CONTRACT.name not in omission.settings]
-    calm = sorted((run for run in failed if not run.has_faults), key=lambda run: -len(_list_names(run)))
+    calm = sorted((run for run in failed if not run.has_faults), key=lambda run: -len(list_symptoms(run)))
+    crashes = group_crashes(failed)
+    triggers = {cell.folder: cell.options for cell in survey.cells.values() if cell.options}
 
     def find_widest(run: Cell) -> Cell:
         """Return the run without faults that has all anomalies of this one, in whichever workload."""
-        wider = (other for other in calm if {*_list_names(run)} <= {*_list_names(other)})
+        wider = (other for other in calm if list_symptoms(run) <= list_symptoms(other))
         return run if run.has_faults else next(wider, run)
 
     causes = {}
     for run in failed:
         omission = find_omission(avoiding, run)
         cause = omission.cell if omission else run
-        if run.has_faults and not cause.has_faults and {*_list_names(run)}.isdisjoint(_list_names(cause)):
+        if run.has_faults and not cause.has_faults and list_symptoms(run).isdisjoint(list_symptoms(cause)):
             cause = run  # Nothing suggests that the two have one bug.
-        causes[run.folder] = find_widest(cause).folder
+        if list_sites([run]) == list_symptoms(run) and list_symptoms(run).isdisjoint(list_symptoms(cause)):
+            cause = run  # A crash in another function is another bug, although one omission avoids both.
+        folder = find_widest(cause).folder
+        # The same options provoke the same bug, although each workload has its own symptoms.
+        folder = next(
+            (first for first, options in triggers.items() if options == triggers.get(folder)), folder
+        )
+        causes[run.folder] = crashes.get(run.folder) or crashes.get(folder, folder)
     missing = [run.folder for run in survey.records if run.lacks_only_failover]
     return causes | dict.fromkeys(missing, min(missing, default=""))
 
@@ -121,13 +139,15 @@ def _list_deeper(found: Found) -> Iterator[tuple[str, str]]:
         yield f"the deeper search found {names}: {findings[0].summary}", command
 
 
-def describe_omission(omission: Omission) -> str:
+def describe_omission(omission: Omission, *, is_former: bool = False) -> str:
+    """Describe an omission. With `is_former`, its settings apply to more than its own workload."""
     cell = omission.cell
     if FINAL_CONTRACT.name in omission.settings:
         return f"sets {FINAL_CONTRACT.name}=false, because a contract check fails in {cell.workload}"
     if omission.settings:
         values = (f"{name}={format_setting_value(value)}" for name, value in omission.settings.items())
-        what = f"sets {', '.join(values)}"
+        under = f" under {', '.join(omission.only_under)}" if omission.only_under else ""
+        what = f"sets {', '.join(values)}" + ("" if is_former else f" in {omission.workload}{under}")
     elif omission.faults:
         what = f"omits {', '.join(omission.faults)} in {omission.workload or 'all workloads'}"
     else:
@@ -137,8 +157,20 @@ def describe_omission(omission: Omission) -> str:
 
 def describe_failure(cell: Cell) -> str:
     result = "has no failover" if cell.lacks_only_failover else f"shows {abbreviate_names(_list_names(cell))}"
+    if functions := [*dict.fromkeys(filter(None, map(find_function, cell.findings.values())))]:
+        result += f" (in {', '.join(functions)})"
+    if cell.control == "failed" and not cell.has_faults:
+        return f"{cell.workload} {result}, which needs no fault"
     has_faults = cell.has_faults and not cell.is_early
     return f"{cell.workload} {result} " + (f"in a run with {cell.fault}" if has_faults else "without faults")
+
+
+def describe_history(runs: Iterable[Cell]) -> str:
+    """Say how many writes preceded the restarts of `long-history`, if it has run."""
+    if not (counts := sorted(run.writes for run in runs if run.fault == LONG and run.writes is not None)):
+        return ""
+    fewest = f"{counts[0]:,} to " if counts[0] < counts[-1] else ""
+    return f"{fewest}{counts[-1]:,} acknowledged writes preceded the first restart"
 
 
 def _list_names(cell: Cell) -> list[str]:
@@ -149,8 +181,10 @@ def _list_gaps(survey: SuiteSurvey) -> Iterator[str]:
     """Yield what the search itself has left out."""
     for cell in (each for each in survey.cells.values() if each.status == "not run" and each.reason):
         yield f"{cell.workload}, which cannot run: {cell.reason.splitlines()[0].rstrip('.')}"
-    if survey.predates_busy_kills:
-        yield f"{BUSY}, which the release that began this search lacks: continue it with --resume"
+    for fault in survey.list_newer_runs():
+        yield f"{fault}, which the release that began this search lacks: continue it with --resume"
+    if survey.is_former and any(workload == "produce" for workload, _ in survey.cells):
+        yield "large batches without faults, which the release that began this search lacks: search again"
     faults = {fault for _, fault in survey.cells}
     if "power" not in faults:
         yield "power losses, which this machine or backend cannot inject (see `chaos doctor`)"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -15,10 +15,23 @@ from ...api.settings import Value
 from ...api.spec import Spec
 from ...campaign.definition import ISOLATION as CHECKED_MODEL
 from ...campaign.engine import Budget
-from ...campaign.journal import hash_run_spec_and_chaos_version
 from ...run.planning.plan import resolve_plan
-from .cells import BUSY, BUSY_CONTROL, CALM, CONTROL, FAILOVERS, FAULTLESS, Cell
-from .omissions import STORAGE, Draft, Omission, Request, Row, Settings, draft_suite, request_control
+from ...run.planning.random_settings import mark_random_settings
+from .cells import BUSY, CALM, FAILOVERS, FAULTLESS, LONG, Cell, name_control
+from .crashes import list_blocking_runs, list_symptoms
+from .omissions import (
+    STORAGE,
+    STORING,
+    Draft,
+    Omission,
+    Request,
+    Row,
+    Settings,
+    draft_suite,
+    find_omission,
+    request_control,
+    request_evidence,
+)
 from .results import Exploration
 from .short_runs import Job
 from .survey import Survey
@@ -26,8 +39,8 @@ from .triggers import Options, select_own
 from .variants import get_fixed_settings
 
 WEAKER_LEVELS = ("snapshot-isolation", "read-committed")
-FORMER_SERIES = ("0.12", "0.13")
-"""The releases whose short runs lack `busy-kills` and the workload `storage`."""
+ADDED_IN = {BUSY: "0.14", LONG: "0.15"}
+"""The release that added each of the newer short runs. The workload `storage` came with `busy-kills`."""
 
 
 class SuiteSurvey(Survey):
@@ -40,11 +53,12 @@ class SuiteSurvey(Survey):
         budget: Budget,
         root: Path,
         journal: Path | None,
+        missing: Collection[str] = (),
         *,
         may_probe: bool = True,
     ) -> None:
         """`may_probe` is False if the setting of the probes in `spec` is the user's own."""
-        super().__init__(spec, obstacles, budget, root, journal)
+        super().__init__(spec, obstacles, budget, root, journal, missing)
         self._measures_outages = may_probe and spec.nodes > 1
         self._weaker = {name: _list_weaker_guarantees(row[CALM]) for name, row in self._specs.items()}
         self._relatives = {
@@ -52,34 +66,57 @@ class SuiteSurvey(Survey):
             for name in self._specs
         }
         self._may_skip_checks = FINAL_CONTRACT.name not in spec.settings
-        self._former_searches = {hash_run_spec_and_chaos_version(spec, series) for series in FORMER_SERIES}
 
     def draft(self) -> Draft:
         """Return the suite that follows from the runs so far."""
-        avoided = self._omitted.union(*map(self._widen_trigger, self._triggers))
+        newer = self.list_newer_runs()
         rows = {
-            name: Row(list(row), self._list_choices(name, avoided), self._relatives[name])
+            name: Row(
+                faults=[fault for fault in row if fault not in newer],
+                choices=self._list_choices(name),
+                relatives=self._relatives[name],
+                is_former=self.is_former,
+            )
             for name, row in self._specs.items()
+            if name != STORAGE or BUSY not in newer
         }
-        if self.predates_busy_kills:
-            rows.pop(STORAGE, None)
-            rows = {
-                name: row._replace(faults=[fault for fault in row.faults if fault != BUSY])
-                for name, row in rows.items()
-            }
         draft = draft_suite(rows, self.list_judged())
         draft.omissions[:0] = self._list_turned_off(draft)
         return draft
 
-    @property
-    def predates_busy_kills(self) -> bool:
-        """True if all runs come from the journal of a release without `busy-kills` and `storage`.
+    def list_newer_runs(self) -> list[str]:
+        """Return the short runs that are newer than the releases that made all runs so far.
 
-        A suite which that release has confirmed stays confirmed, until the search makes another run.
+        A suite which such a release has confirmed stays confirmed, until the search makes another run.
         """
-        has_busy_kills = any(fault == BUSY for _, fault in self.cells)
-        is_former = all(run.search in self._former_searches for run in self.records)
-        return has_busy_kills and bool(self.records) and is_former
+        if not self.records or any(run.search not in self._series for run in self.records):
+            return []
+        latest = max(self._series[run.search] for run in self.records)
+        planned = {fault for _, fault in self.cells}
+        return [fault for fault, series in ADDED_IN.items() if series > latest and fault in planned]
+
+    @property
+    def blocking_runs(self) -> list[Cell]:
+        """The crashes without faults that end the search, unless the user has resumed it."""
+        return [] if self._is_resumed else list_blocking_runs(self.records)
+
+    @property
+    def may_search_deeper(self) -> bool:
+        has_workload = self._choose_deeper_workload(self._spec.workload) is not None
+        return super().may_search_deeper and has_workload and not self.blocking_runs
+
+    def adapt(self, spec: Spec) -> Spec:
+        """Return the test for the deeper search, with another workload if the suite omits its own."""
+        workload = self._choose_deeper_workload(spec.workload) or spec.workload
+        if workload != spec.workload:
+            spec = mark_random_settings(replace(spec, workload=workload, settings=self._spec.settings))
+        return super().adapt(spec)
+
+    def _choose_deeper_workload(self, workload: str) -> str | None:
+        draft = self.draft()
+        if self.is_former or not draft.omits(workload, CALM):
+            return workload
+        return next((name for name in STORING if name in draft.settings), None)
 
     def count_possible_runs(self) -> int:
         draft = self.draft()
@@ -92,8 +129,8 @@ class SuiteSurvey(Survey):
 
     def build_spec(self, workload: str, fault: str, settings: Settings) -> Spec:
         row = self._specs[workload]
-        if fault in (CONTROL, BUSY_CONTROL):
-            model = row[BUSY] if fault == BUSY_CONTROL else next(x for name, x in row.items() if name != CALM)
+        if fault not in row:
+            model = next(run for name, run in row.items() if name != CALM and name_control(name) == fault)
             spec = replace(model, nemesis=CALM, schedule=None)
         else:
             spec = row[fault]
@@ -101,24 +138,26 @@ class SuiteSurvey(Survey):
             spec = replace(
                 spec, settings={k: v for k, v in spec.settings.items() if k != PROBE_INTERVAL.name}
             )
-        if fault == CALM and self._find_broken_contract():
+        if fault == CALM and self._find_broken_contract(workload):
             settings = {**settings, FINAL_CONTRACT.name: False}
         return replace(spec, settings={**spec.settings, **settings})
 
     def _widen_trigger(self, workload: str) -> Settings:
         """Turn off the options that provoke a failure, and their like, which may do so more rarely.
 
-        Those are the workload's other own options, and those of each workload that builds on it.
+        Those are the workload's other own options, and in earlier releases those of each workload that
+        builds on it.
         """
         options = self._triggers[workload].options
         settings = self._get_settings(workload, options)
         for name, others in self._options.items() if select_own(workload, options) else ():
-            if name == workload or _builds_on(name, workload):
+            if name == workload or (self.is_former and _builds_on(name, workload)):
                 settings |= self._get_settings(name, select_own(name, others))
         return settings
 
-    def _list_choices(self, workload: str, avoided: Options) -> list[Settings]:
-        first = self._get_settings(workload, avoided)
+    def _list_choices(self, workload: str) -> list[Settings]:
+        failed = (name for name in self._triggers if name == workload or self.is_former)
+        first = self._get_settings(workload, self._omitted.union(*map(self._widen_trigger, failed)))
         # If a workload still fails without its own options, others would seem to help only by chance.
         plain = first if select_own(workload, first) else self._options[workload]
         weaker = [{**plain, **each} for each in self._weaker[workload]]
@@ -126,25 +165,28 @@ class SuiteSurvey(Survey):
 
     def _list_turned_off(self, draft: Draft) -> Iterator[Omission]:
         unexplained = {name for each in draft.settings.values() for name in each}
-        for workload in self._triggers:
+        for workload in (name for name in self._triggers if self.is_former or name in draft.settings):
             if settings := {
                 name: x for name, x in self._widen_trigger(workload).items() if name in unexplained
             }:
-                unexplained -= settings.keys()
+                if self.is_former:  # It has turned them off in all workloads at once.
+                    unexplained -= settings.keys()
                 yield Omission(self.cells[workload, CALM], workload, settings=settings)
-        if cell := self._find_broken_contract():
-            yield Omission(cell, cell.workload, settings={FINAL_CONTRACT.name: False})
+        broken = {cell.workload: cell for cell in map(self._find_broken_contract, self._specs) if cell}
+        for workload, cell in broken.items():
+            yield Omission(cell, workload, settings={FINAL_CONTRACT.name: False})
 
-    def _find_broken_contract(self) -> Cell | None:
-        return next((each for each in self.records if each.failed_checks and self._may_skip_checks), None)
+    def _find_broken_contract(self, workload: str) -> Cell | None:
+        """Return the run because of which the tests of a workload make no contract checks."""
+        runs = (run for run in self.records if run.workload == workload or self.is_former)
+        return next((run for run in runs if run.failed_checks and self._may_skip_checks), None)
 
     def list_judged(self) -> list[Cell]:
         """Return the finished runs, as if they had made no contract checks and demanded no failover."""
-        skips_checks = self._find_broken_contract() is not None
 
         def excuse(run: Cell) -> Cell:
             has_only_checks = bool(run.findings) and run.findings.keys() == run.failed_checks
-            if run.lacks_only_failover or (skips_checks and has_only_checks):
+            if run.lacks_only_failover or (self._may_skip_checks and has_only_checks):
                 return replace(run, status="unknown" if run.lacks_verdict else "passed")
             return run
 
@@ -152,11 +194,15 @@ class SuiteSurvey(Survey):
 
     def _take_job(self) -> Job | None:
         """Return the run from which the search learns most. The table comes before the suite's other runs."""
+        if self.blocking_runs:
+            return None
         draft = self.draft()
         tests = [(entry.workload, entry.fault) for entry in draft.entries]
         runs = self.list_judged()
         failures = (run for run in runs if run.has_failed and run.has_faults)
         controls = [request for run in failures if (request := request_control(run, runs))]
+        blamed = (each.cell for each in draft.omissions if each.cell.has_faults)
+        repetitions = [request for run in blamed if (request := request_evidence(run, runs))]
         # These decide whether a workload can be used at all, and with which settings.
         urgent = [request for request in draft.questions if not _has_faults(request)]
         undecided = {ask.workload for ask in urgent if self._may_start(self._build_job(ask).cell)}
@@ -184,10 +230,13 @@ class SuiteSurvey(Survey):
             *table,
             *(job for job in narrowing if job not in idle),
             *draft.questions,
+            *repetitions,
             *confirmations,
             *idle,
         ]
         for choice in order:
+            if draft.omits((choice.cell if isinstance(choice, Job) else choice).workload, CALM):
+                continue
             if isinstance(choice, Job):
                 self._waiting.remove(choice)
                 return self._adapt_job(choice, draft)
@@ -205,8 +254,8 @@ class SuiteSurvey(Survey):
         if job.cell.is_trial:
             return job
         if job.cell.fault == CALM:
-            return self._turn_off(job, self._avoided)
-        settings = dict(draft.settings[workload])
+            return self._turn_off(job, self._list_avoided(workload))
+        settings = dict(draft.get_settings(workload, job.cell.fault))
         spec = self.build_spec(workload, job.cell.fault, settings)
         return replace(job, cell=replace(job.cell, without=settings), spec=spec)
 
@@ -226,10 +275,20 @@ class SuiteSurvey(Survey):
     def add_to(self, exploration: Exploration) -> None:
         super().add_to(exploration)
         draft = self.draft()
-        exploration.survey = [
-            replace(cell, is_omitted=True) if cell.is_missing and draft.omits(cell.workload, CALM) else cell
-            for cell in exploration.survey
-        ]
+
+        def complete(cell: Cell) -> Cell:
+            if cell.is_missing and draft.omits(cell.workload, CALM):
+                return replace(cell, is_omitted=True)
+            # Only the failure that stands for a bug is repeated, and not those under harsher faults.
+            omission = find_omission(draft.omissions, cell) if cell.control == "passed" else None
+            repeated = self._add_control(omission.cell) if omission else cell
+            if repeated.is_blamed and not list_symptoms(cell).isdisjoint(list_symptoms(repeated)):
+                evidence = repeated.evidence if repeated.place == cell.place else cell.evidence
+                return replace(cell, is_blamed=True, evidence=evidence)
+            return cell
+
+        exploration.survey = [*map(complete, exploration.survey)]
+        exploration.blocking = [run.folder for run in self.blocking_runs]
 
 
 def _has_faults(request: Request) -> bool:

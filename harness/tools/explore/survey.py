@@ -11,24 +11,37 @@ from msgspec.structs import replace
 
 from ...api import registry
 from ...api.errors import UserError
-from ...api.failures import PROVOKED_BY
+from ...api.failures import CRASH, PROVOKED_BY
 from ...api.generators import UNTHROTTLED
 from ...api.settings import Value
 from ...api.spec import Spec
 from ...campaign.engine import Budget
 from ...campaign.executors import LOCAL
+from ...campaign.journal import hash_run_spec_and_chaos_version
 from ...campaign.probe import MAIN_WORKLOADS, select_needs
 from ...campaign.runs import Finding
 from ...run.checking.signatures import covers
 from ...run.planning.plan import list_declared_settings, resolve_plan
-from .cells import BUSY, CALM, Cell, name_control
+from .cells import BUSY, CALM, LONG, Cell, name_control
+from .crashes import find_function, list_sites, list_symptoms
 from .enumeration.capacity import MAX_CLUSTERS, Capacity
 from .journal import open_journal
+from .long_history import run_at_full_speed
 from .loop import SearchLoop, Task
-from .omissions import STORAGE, WRITERS, find_control
+from .omissions import FULL_SPEED, STORAGE, find_control, weigh_fault
 from .results import Exploration
+from .shapes import choose_shapes
 from .short_runs import Job, list_runs, run_job
-from .triggers import Options, Step, choose_next_trial, describe_trigger, list_options
+from .triggers import (
+    Options,
+    Step,
+    choose_next_trial,
+    describe_trigger,
+    keep_crashes,
+    list_options,
+    list_unused_options,
+    weigh_options,
+)
 from .variants import get_fixed_settings
 from .workers import open_job_executor
 
@@ -36,57 +49,82 @@ RUNS_PER_TRIAL = 2
 """How many runs of the table go between two trials that narrow down the options."""
 MAX_ATTEMPTS = 2
 """How often a search makes a run that has no verdict. A resumed search tries again."""
+FORMER_SERIES = ("0.12", "0.13", "0.14")
 
 
 class Survey:
-    """The strategy that makes the short runs. `obstacles` says why some workloads cannot run."""
+    """The strategy that makes the short runs.
+
+    `obstacles` says why some workloads cannot run, and `missing` has the capabilities that the server lacks.
+    """
 
     record_type = Cell
 
     def __init__(
-        self, spec: Spec, obstacles: Mapping[str, str], budget: Budget, root: Path, journal: Path | None
+        self,
+        spec: Spec,
+        obstacles: Mapping[str, str],
+        budget: Budget,
+        root: Path,
+        journal: Path | None,
+        missing: Collection[str] = (),
     ) -> None:
+        self._spec = spec
+        self._obstacles = obstacles
+        self._missing = missing
         self._budget = budget
         self._root = root
         self._journal = open_journal(journal, spec)
         self.loop = SearchLoop(self, self._journal, budget)
-        self.cells: dict[tuple[str, str], Cell] = {}
         self.found: dict[str, tuple[Finding, str | None]] = {}
         """The first run of each signature."""
         self.records: list[Cell] = []
-        self._specs: dict[str, dict[str, Spec]] = {}
-        """The test of each workload under each fault."""
-        self._waiting: list[Job] = []
-        self._calm: dict[str, Job] = {}
-        """The run without faults of each workload."""
-        self._options: dict[str, dict[str, Value]] = {}
         self._trials: list[Cell] = []
         self.running: dict[Hashable, Cell] = {}
         self._inconclusive: Counter[Hashable] = Counter()
         """How often each run has had no verdict since the search was last started."""
-        self._unsettled: set[str] = set()
-        """The workloads whose run without faults, or its first trial, has not finished."""
         self._triggers: dict[str, Step] = {}
         """The options that provoke a failure without faults, by workload."""
         self._omitted = _list_omitted_options(spec)
         """The options that are known to provoke one. Its symptoms would differ from search to search."""
-        capabilities = registry.load("systems", spec.system).capabilities
+        self._series = {hash_run_spec_and_chaos_version(spec, series): series for series in FORMER_SERIES}
+        self.is_former = False
+        """True if an earlier release began the search. It keeps the settings that its runs have confirmed."""
+        self._is_resumed = False
+        self._plan_table()
+
+    def _plan_table(self) -> None:
+        self.cells: dict[tuple[str, str], Cell] = {}
+        self._specs: dict[str, dict[str, Spec]] = {}
+        """The test of each workload under each fault."""
+        self._options: dict[str, dict[str, Value]] = {}
+        capabilities = registry.load("systems", self._spec.system).capabilities
         reasons = {
-            name: obstacles.get(name) or self._plan_row(replace(spec, workload=name, nemesis="none"))
+            name: self._obstacles.get(name)
+            or self._plan_row(replace(self._spec, workload=name, nemesis="none"))
             for name in MAIN_WORKLOADS
             if select_needs(registry.load("workloads", name), capabilities) <= capabilities
         }
-        writer = next((name for name in WRITERS if BUSY in self._specs.get(name, ())), None)
-        if writer:  # No later run may have a higher load than the one without faults.
-            row = self._specs[writer]
-            row[CALM] = replace(row[CALM], rate=spec.rate or UNTHROTTLED)
-        rows = [self._enter_row(name, reason, is_writer=name == writer) for name, reason in reasons.items()]
+        writers = {
+            fault: next((name for name in candidates if fault in self._specs.get(name, ())), "")
+            for fault, candidates in FULL_SPEED.items()
+        }
+        # No later run may have a higher load than the one without faults.
+        if row := self._specs.get(writers[BUSY]):
+            row[CALM] = replace(row[CALM], rate=self._spec.rate or UNTHROTTLED)
+        if not self.is_former and (row := self._specs.get(writers[LONG])):
+            row[CALM] = run_at_full_speed(replace(row[CALM], rate=self._spec.rate))
+        rows = [self._enter_row(name, reason, writers) for name, reason in reasons.items()]
 
         # Each workload begins without faults, and then with another fault, so that a short budget has all.
         self._calm = {row[0].cell.workload: row[0] for row in rows if row}
-        self._unsettled.update(self._calm)
-        self._waiting += self._calm.values()
-        self._waiting += [job for row in rows for job in row if job.cell.fault == BUSY]
+        """The run without faults of each workload."""
+        self._unsettled = set(self._calm)
+        """The workloads whose run without faults, or its first trial, has not finished."""
+        self._waiting = list(self._calm.values())
+        self._waiting += [
+            job for fault in FULL_SPEED for row in rows for job in row if job.cell.fault == fault
+        ]
         rows = [[job for job in row if job not in self._waiting] for row in rows]
         rows = [row for row in rows if row]
         for turn in range(max(map(len, rows), default=0)):
@@ -96,21 +134,34 @@ class Survey:
         """Plan the runs of a workload, or return why it cannot run."""
         try:
             plan = resolve_plan(spec)
-            self._options[spec.workload] = list_options(plan, get_fixed_settings(spec, plan))
+            options = list_options(plan, get_fixed_settings(spec, plan))
             runs = dict(list_runs(spec, plan))
         except UserError as error:
             return str(error)
-        if spec.workload not in WRITERS:
-            runs.pop(BUSY, None)
-        elif spec.workload == STORAGE:  # At an ordinary load, it would find little that the others miss.
+
+        if not self.is_former:
+            shapes = choose_shapes(spec, plan)
+            runs[CALM] = replace(runs[CALM], settings={**runs[CALM].settings, **shapes})
+            # A server may mishandle one of these shapes, and still pass the workload with its default.
+            options |= {name: plan.spec.config[name] for name in shapes if name not in options}
+            unused = list_unused_options(plan, self._missing)
+            options = {name: off for name, off in options.items() if name not in unused}
+        self._options[spec.workload] = options
+
+        runs = {
+            fault: run
+            for fault, run in runs.items()
+            if spec.workload in FULL_SPEED.get(fault, MAIN_WORKLOADS)
+        }
+        if spec.workload == STORAGE:  # At an ordinary load, it would find little that the others miss.
             runs = {fault: run for fault, run in runs.items() if fault in (CALM, BUSY)}
         self._specs[spec.workload] = runs
         return ""
 
-    def _enter_row(self, workload: str, obstacle: str, *, is_writer: bool) -> list[Job]:
+    def _enter_row(self, workload: str, obstacle: str, writers: Mapping[str, str]) -> list[Job]:
         runs = self._specs.get(workload, {})
         jobs = []
-        for fault in (fault for fault in runs or [CALM] if is_writer or fault != BUSY):
+        for fault in (fault for fault in runs or [CALM] if writers.get(fault, workload) == workload):
             cell = Cell(search=self._journal.search, workload=workload, fault=fault, reason=obstacle)
             self.cells[workload, fault] = cell
             jobs += [Job(cell, runs[fault], str(self._root))] if runs else []
@@ -135,7 +186,7 @@ class Survey:
         if not (ready := self._list_ready()):
             return None
         self._waiting.remove(job := ready[0])
-        return job if job.cell.is_trial else self._turn_off(job, self._avoided)
+        return job if job.cell.is_trial else self._turn_off(job, self._list_avoided(job.cell.workload))
 
     def propose(self, *, may_run: bool) -> Task[Any, Any] | None:
         if not may_run or (job := self._take_job()) is None:
@@ -166,7 +217,11 @@ class Survey:
         return self._inconclusive[run] < MAX_ATTEMPTS and run not in self.running
 
     def apply(self, record: Cell) -> None:
+        if not self.records and record.search in self._series:
+            self.is_former = True
+            self._plan_table()
         self.records.append(record)
+        self._is_resumed |= _identify(record) not in self.running
         # The records of a journal do not count, so that a resumed search tries again.
         if self.running.pop(_identify(record), None) and record.lacks_verdict:
             # A cluster that has not recovered takes minutes, and would probably do so again.
@@ -205,27 +260,30 @@ class Survey:
             name: off for name, off in self._options[cell.workload].items() if name not in cell.without
         }
         runs = [
-            (
-                Options(each.without.keys() - cell.without),
-                each.signatures if _is_conclusive(each, cell) else None,
-            )
-            for each in self._trials
-            if each.workload == cell.workload
+            (Options(trial.without.keys() - cell.without), self._read_trial(trial, cell))
+            for trial in self._trials
+            if trial.workload == cell.workload
         ]
         trials = dict(runs)
         failure = cell.signatures if cell.signatures - cell.failed_checks else frozenset()
-        step = choose_next_trial(cell.workload, list(options), failure, trials)
-        if step.options and step.trial is None and sum(off >= step.options for off, _ in runs) == 1:
-            step = step._replace(trial=step.options)  # One run can pass by chance.
-        self._triggers[cell.workload] = step
+        others = (other for other in self.cells.values() if other.workload != cell.workload)
+        known = [] if self.is_former else [name for other in others for name in other.options]
+        step = choose_next_trial(cell.workload, list(options), failure, trials, known)
+
+        # The later runs go without the suspects at once, but only enough trials name them.
+        evidence = weigh_options(step, runs)
+        is_proven = bool(step.options) and evidence.is_proven
         settings = self._get_settings(cell.workload, step.options)
-        trigger = describe_trigger(step, runs, settings) if settings else ""
         self.cells[cell.workload, CALM] = replace(
             cell,
-            trigger=trigger,
+            trigger=describe_trigger(step, runs, settings) if is_proven else "",
             avoided=sorted(step.cured),
-            options=sorted(step.options) if step.trial is None else [],
+            options=sorted(step.options) if is_proven and step.trial is None else [],
         )
+        if step.options and step.trial is None and (side := evidence.choose_next_run()):
+            step = step._replace(trial=step.options if side == "without" else Options())
+        self._triggers[cell.workload] = step
+
         if trials or step.trial is None:
             self._unsettled.discard(cell.workload)
         if step.trial is not None:
@@ -235,9 +293,16 @@ class Survey:
             position = max(queued, default=0) + RUNS_PER_TRIAL if trials else 0
             self._waiting.insert(position, replace(job, cell=replace(job.cell, is_trial=True)))
 
-    @property
-    def _avoided(self) -> Options:
-        return self._omitted.union(*(each.options for each in self._triggers.values()))
+    def _read_trial(self, trial: Cell, failure: Cell) -> frozenset[str] | None:
+        """Return the signatures of a trial, or None if it may lack one that it has not looked for."""
+        found = trial.signatures if self.is_former else keep_crashes(trial.signatures, failure.signatures)
+        is_conclusive = trial.status != "unknown" and not (trial.is_partial and failure.signatures - found)
+        return found if is_conclusive else None
+
+    def _list_avoided(self, workload: str) -> Options:
+        """Return the options that a workload goes without. Another workload may find other bugs with them."""
+        steps = (step for name, step in self._triggers.items() if name == workload or self.is_former)
+        return self._omitted.union(*(step.options for step in steps))
 
     @property
     def _cured(self) -> set[str]:
@@ -259,8 +324,14 @@ class Survey:
         """
         calm = (each for each in self.records if not each.has_faults)
         known = sorted({signature for each in calm for signature in each.findings} - {"", *self._cured})
-        settings = {**spec.settings, **self._get_settings(spec.workload, self._avoided)}
+        crashes = (self.found[signature][0] for signature in known if signature in self.found)
+        known += sorted({f"{CRASH}:*@{function}" for function in map(find_function, crashes) if function})
+        settings = {**spec.settings, **self._get_settings(spec.workload, self._list_avoided(spec.workload))}
         return replace(spec, settings=settings, accept=(*spec.accept, *known))
+
+    @property
+    def may_search_deeper(self) -> bool:
+        return not self.loop.is_stopping
 
     def add_to(self, exploration: Exploration) -> None:
         """Add the short runs to the result of the deeper search."""
@@ -287,12 +358,30 @@ class Survey:
             exploration.unrecovered = exploration.unrecovered or (cell.reason, cell.folder)
 
     def list_judged(self) -> list[Cell]:
-        """Return the finished runs that decide the blame. One that failed before its faults had none."""
-        return [replace(run, fault=name_control(run.fault)) if run.is_early else run for run in self.records]
+        """Return the finished runs that decide the blame.
+
+        A run counts as one without faults if it failed before them, or only with a crash that needs none.
+        """
+        runs = [replace(run, fault=name_control(run.fault)) if run.is_early else run for run in self.records]
+        sites = set() if self.is_former else list_sites(run for run in runs if not run.has_faults)
+        return [
+            replace(run, fault=name_control(run.fault), control="failed")
+            if run.has_faults and run.findings and list_symptoms(run) <= sites
+            else run
+            for run in runs
+        ]
 
     def _add_control(self, cell: Cell) -> Cell:
-        control = find_control(cell, self.list_judged()) if cell.has_failed and cell.has_faults else None
-        return replace(cell, control="passed" if control.has_passed else "failed") if control else cell
+        runs = self.list_judged()
+        if not (cell.has_failed and cell.has_faults and (control := find_control(cell, runs))):
+            return cell
+        evidence = weigh_fault(cell, runs)
+        return replace(
+            cell,
+            control="passed" if control.has_passed else "failed",
+            evidence=evidence,
+            is_blamed=control.has_passed and evidence.is_proven,
+        )
 
 
 def _identify(cell: Cell) -> Hashable:
@@ -312,8 +401,3 @@ def _list_omitted_options(spec: Spec) -> Options:
             "copy the signature from the summary of a search"
         )
     return named
-
-
-def _is_conclusive(trial: Cell, failure: Cell) -> bool:
-    """Return False if the trial may lack an anomaly only because it did not look for it."""
-    return trial.status != "unknown" and not (trial.is_partial and failure.signatures - trial.signatures)

@@ -8,15 +8,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from ...api.failures import CRASH
 from ...api.settings import Value, format_setting_value
 from ...api.text.formatting import format_count
 from ...run.planning.plan import Plan, list_declared_settings
 from .cells import Cell
+from .evidence import Evidence
 
 MIN_CONFIRMATIONS = 3
 Options = frozenset[str]
 Trials = Mapping[Options, frozenset[str] | None]
 """Maps the options that a run has turned off to its signatures, or to None if it was inconclusive."""
+Runs = Sequence[tuple[Options, frozenset[str] | None]]
+"""The same for each trial in turn, including those that repeat another."""
 
 
 class Step(NamedTuple):
@@ -37,24 +41,48 @@ def list_options(plan: Plan, fixed: Collection[str]) -> dict[str, Value]:
     }
 
 
+def list_unused_options(plan: Plan, missing: Collection[str]) -> set[str]:
+    """Return the options whose behaviour needs a feature that the server lacks, so that none can matter."""
+    offered = plan.system.offers(plan.spec.config).difference(missing)
+    declared = list_declared_settings(plan.system, plan.workload)
+    return {each.name for each in declared if each.needs and offered.isdisjoint(each.needs)}
+
+
+def keep_crashes(found: frozenset[str], failure: frozenset[str]) -> frozenset[str]:
+    """Return the signatures of a trial. If it has crashed at all, it has avoided none of the crashes.
+
+    One bug can crash a server with several messages, and chance decides which of them a run shows.
+    """
+    crashes = {signature for signature in found | failure if signature.startswith(f"{CRASH}:")}
+    return (found - crashes) | (failure & crashes) if found & crashes and failure & crashes else found
+
+
 def select_own(workload: str, options: Iterable[str]) -> Options:
     """Return the options that only this workload has, such as its ways to abort a transaction."""
     return Options(each for each in options if each.startswith(f"{workload}."))
 
 
-def choose_next_trial(workload: str, options: Sequence[str], failure: frozenset[str], trials: Trials) -> Step:
-    """Return the step of `choose_step`, but try the workload's own options first, as the likeliest."""
+def choose_next_trial(
+    workload: str,
+    options: Sequence[str],
+    failure: frozenset[str],
+    trials: Trials,
+    known: Collection[str] = (),
+) -> Step:
+    """Return the step of `choose_step`, but try the likeliest options first.
+
+    Those are the `known` ones, which provoke a failure in another workload, and then the workload's own.
+    """
     step = choose_step(options, failure, trials)
-    own = select_own(workload, options)
-    if not (own and step.cured):
-        return step
-    if own not in trials:
-        return step._replace(trial=own)
-    found = trials[own]
-    if found is None or found & step.cured:
-        return step
-    within = {off: each for off, each in trials.items() if off <= own}
-    return choose_step([each for each in options if each in own], failure, within)
+    for likely in (Options(known).intersection(options), select_own(workload, options)):
+        if not (likely and step.cured):
+            continue
+        if likely not in trials:
+            return step._replace(trial=likely)
+        if (found := trials[likely]) is not None and not found & step.cured:
+            within = {off: each for off, each in trials.items() if off <= likely}
+            return choose_step([each for each in options if each in likely], failure, within)
+    return step
 
 
 def choose_step(options: Sequence[str], failure: frozenset[str], trials: Trials) -> Step:
@@ -116,16 +144,23 @@ def format_flags(settings: Mapping[str, Value]) -> str:
     return " ".join(f"--set {name}={format_setting_value(value)}" for name, value in settings.items())
 
 
-def describe_trigger(
-    step: Step, runs: Sequence[tuple[Options, frozenset[str] | None]], settings: Mapping[str, Value]
-) -> str:
-    """Describe how often the failure occurred with and without the settings that turn off the options."""
+def weigh_options(step: Step, runs: Runs) -> Evidence:
+    """Count the failures with the options of `step`, including the first one, and those without them."""
     hits = [(off, bool(found & step.cured)) for off, found in runs if found is not None]
-    treated = [hit for off, hit in hits if off >= step.options]
-    others = [True, *(hit for off, hit in hits if not off >= step.options)]
-    names = " or ".join(sorted({signature.partition(":")[0] for signature in step.cured}))
+    return Evidence.count(
+        [True, *(hit for off, hit in hits if not off >= step.options)],
+        [hit for off, hit in hits if off >= step.options],
+    )
+
+
+def describe_trigger(step: Step, runs: Runs, settings: Mapping[str, Value]) -> str:
+    """Describe how often the failure occurred with and without the settings that turn off the options."""
+    evidence = weigh_options(step, runs)
+    # The name alone would be false if an anomaly of that name remains.
+    remaining = {name.partition(":")[0] for off, found in runs if off >= step.options for name in found or ()}
+    names = {name if (name := each.partition(":")[0]) not in remaining else each for each in step.cured}
     return (
-        f"{names} occurred in {sum(others)} of {format_count(len(others), 'run')} without faults, but in "
-        f"{sum(treated)} of {len(treated)} with {format_flags(settings)}"
-        + ("" if step.trial is None else " (--resume narrows this down)")
+        f"{' or '.join(sorted(names))} occurred in {evidence.hits} of {format_count(evidence.runs, 'run')} "
+        f"without faults, but in {evidence.hits_without} of {evidence.runs_without} "
+        f"with {format_flags(settings)}" + ("" if step.trial is None else " (--resume narrows this down)")
     )

@@ -21,7 +21,7 @@ from ...run.planning.durability import survives_power_loss
 from ...run.planning.nemesis_selection import parse_nemesis_names
 from ...run.planning.plan import Plan, resolve_plan
 from .guarantees import get_fixed_settings as get_fixed_settings
-from .guarantees import list_costs
+from .guarantees import list_adapter_settings, list_costs
 from .pairs import PairCoverage
 from .variations import Variations
 
@@ -153,10 +153,19 @@ class Variants:
 def list_offered_values(spec: Spec, plan: Plan) -> dict[str, Sequence[Any]]:
     """Return the values that the system and the workload offer for the settings that are left open."""
     fixed = get_fixed_settings(spec, plan)
-    offered = {**plan.system.explored_settings, **plan.workload.explored_settings}
+    offered = _get_explored_settings(plan)
     return {
         name: values for name, values in offered.items() if name not in fixed and name in plan.spec.config
     }
+
+
+def _get_explored_settings(plan: Plan) -> dict[str, Sequence[Any]]:
+    # An adapter that sets one partition, for example, has a server that grants no more.
+    stated = list_adapter_settings(plan)
+    of_workload = {
+        name: values for name, values in plan.workload.explored_settings.items() if name not in stated
+    }
+    return {**plan.system.explored_settings, **of_workload}
 
 
 def get_values(variant: Spec, original: Plan, names: Iterable[str]) -> dict[str, Any]:
@@ -178,7 +187,7 @@ def draw_settings(
 ) -> Iterator[Choice]:
     """Yield other values for some of the open settings that the system and the workload offer to a search."""
     fixed = get_fixed_settings(spec, plan)
-    offered = {**more, **plan.system.explored_settings, **plan.workload.explored_settings}
+    offered = {**more, **_get_explored_settings(plan)}
     for name, value in {
         **{name: rng.choice(values) for name, values in offered.items()},
         **preferred,

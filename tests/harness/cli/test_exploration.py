@@ -8,6 +8,7 @@ from chaos_harness.harness.api.schedule import Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.runs import Finding
 from chaos_harness.harness.cli.exploration import format_verdict, report_exploration, write_reports
+from chaos_harness.harness.cli.search_summary import format_summary
 from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.stored import store
 from chaos_harness.harness.run.stored.reproduction import Reproduction
@@ -29,6 +30,11 @@ from chaos_harness.harness.tools.explore.results import Exploration
             {"runs": 2, "missed": ["isr-shrink"]},
             3,
             "unknown: found no anomaly in 2 runs (0 s), but the search",
+        ),
+        (
+            {"runs": 44, "is_resumed": True},
+            0,
+            "valid: found no anomaly in 44 runs (0 s since it was resumed)",
         ),
         ({"interrupted": True}, 130, "interrupted: found no anomaly in 0 runs"),
     ],
@@ -70,10 +76,11 @@ def test_fault_is_not_blamed_for_a_read_that_may_only_be_stale(tmp_path, may_be_
     assert dict(details)["fault"].startswith(expected)
 
 
-def test_unreached_situations_fit_the_test(capsys):
+def test_unreached_situations_fit_the_test():
     exploration = Exploration(runs=1, never=["group-rebalance", "fenced-producer", "isr-shrink"])
-    report_exploration(exploration, Spec(workload="txn", nemesis="kill"), as_json=False)
-    output = capsys.readouterr().out
+    spec = Spec(workload="txn", nemesis="kill")
+    assert "reach" not in format_summary(exploration, spec, [], "valid")
+    output = " ".join(format_summary(exploration, spec, [], "valid", verbose=True).split())
     assert "group-rebalance" not in output
     assert "situations (runs)" not in output
     assert "`--workload eos --nemesis kill` reaches it" in output

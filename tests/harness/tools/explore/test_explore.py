@@ -124,7 +124,7 @@ def test_findings_are_reported(tmp_path: Path) -> None:
         ],
     )
     assert done.exit_code == 1, done.output
-    assert "never reached:" not in done.output
+    assert "unreached" not in done.output
     assert "lost-write: " in done.output
     assert done.output.splitlines()[-1].startswith("invalid: found lost-write after 4 runs")
     [folder] = {Path(line.split()[1]) for line in done.output.splitlines() if line.startswith("  kept ")}
@@ -140,8 +140,8 @@ def test_findings_are_reported(tmp_path: Path) -> None:
 @pytest.mark.usefixtures("toy")
 def test_a_search_without_findings_lists_what_it_never_reached(tmp_path: Path) -> None:
     words = ["explore", "--system", "toy-bag", "--workload", "bag", "--nemesis", "toy-kill", "--runs", "1"]
-    done = CliRunner().invoke(chaos, [*words, "--time-limit", "8s", "--out", str(tmp_path)])
-    assert "never reached:\n  never (cannot happen)\n" in done.output
+    done = CliRunner().invoke(chaos, [*words, "--time-limit", "8s", "--out", str(tmp_path), "--verbose"])
+    assert "  unreached  never (cannot happen)\n" in done.output
 
 
 @pytest.mark.long

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from chaos_harness.harness.api.generators import is_unthrottled
-from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci.suite import load_suite
 from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.journal import hash_run_spec_and_chaos_version
@@ -17,11 +16,11 @@ from chaos_harness.harness.cli.exploration import write_reports
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.tools.explore.cells import BUSY, NO_FAILOVER, Cell
 from chaos_harness.harness.tools.explore.omissions import Row, draft_suite
-from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.harness.tools.explore.suite_file import write_suite
 from chaos_harness.harness.tools.explore.suite_survey import SuiteSurvey
 from chaos_harness.harness.tools.explore.variants import Variants
-from chaos_harness.reports.tools.survey import build_table, format_suite, list_notes
+from chaos_harness.reports.tools.survey import build_table, list_notes, list_suite_lines, suggest_next_step
+from tests.harness.tools.explore.mock_server import Server, fail
 from tests.seeds import examples
 
 FAULTS = ("none", "kill", "partition", "lost-responses", "pause", "stop", "power")
@@ -33,6 +32,9 @@ ROWS = {
     "storage": Row(("none", BUSY), CHOICES[:2]),
 }
 PORT_IN_USE = "node n1 did not start (exit code 1); the end of n1.log:\nready\nbind: address already in use\n"
+BLAMES_BUSY_KILLS = (
+    "busy-kills: storage showed this in 3 of 3 runs with busy-kills, and in 0 of 3 without faults"
+)
 
 
 def list_tests(runs):
@@ -78,37 +80,6 @@ def test_busy_kills_go_to_the_next_writer_if_the_first_is_omitted():
     assert {test for test in list_tests([failure]) if BUSY in test} == {("set", BUSY)}
 
 
-class Server:
-    """A search of a mock server. `respond` maps a run and its settings to the fields of its result."""
-
-    def __init__(self, tmp_path, respond, adapter='protocol = "redis"', nodes=1, journal=()):
-        self.path = tmp_path / "suite.toml"
-        (file := tmp_path / "server.toml").write_text(f'start = "true {{port}} {{members}}"\n{adapter}')
-        settings = {"probe.interval.ms": 0}
-        self.spec = Spec(system=str(file), workload="set", backend="local", nodes=nodes, settings=settings)
-        self.survey = SuiteSurvey(self.spec, {}, Budget(1000), tmp_path, None)
-        for record in journal:
-            self.survey.apply(record)
-        self.jobs = []
-        while task := self.survey.propose(may_run=True):
-            self.jobs.append(job := task.job)
-            folder = str(tmp_path / f"run-{len(self.jobs)}")
-            fields = respond(job.cell, job.spec.settings) or {"status": "passed"}
-            self.survey.apply(replace(job.cell, folder=folder, command=f"chaos test {folder}", **fields))
-            assert len(self.jobs) < 200
-
-    def summarize(self, deeper=()):
-        suite = replace(write_suite(self.survey, self.path, deeper), resume="chaos explore --resume")
-        self.survey.add_to(exploration := Exploration(strategy="enumerate", suite=suite))
-        return exploration
-
-
-def fail(cell, *names):
-    suffix = "@kill" * cell.has_faults
-    findings = {f"{name}:{cell.workload}{suffix}": Finding(name, 1, "") for name in names}
-    return {"status": "failed", "findings": findings}
-
-
 def split_and_corrupt(cell, settings):
     """Behave like a server whose transactions are not atomic, and which a kill in a write corrupts."""
     if cell.workload == "append":
@@ -128,13 +99,13 @@ def test_suite_lists_each_bug_once_with_its_command(tmp_path):
     assert corrupt.command.startswith("chaos test ")
     assert (stall.command.startswith("chaos replay '"), "no read succeeded" in stall.summary) == (True, True)
     assert all(command for _, command in exploration.suite.omissions)
-    assert "\nadopt " in format_suite(exploration.suite)
+    assert suggest_next_step(exploration.suite).text.startswith("adopt the suite: ")
 
     findings, _ = write_reports(exploration, server.spec, None)
     faults = {finding.name: dict(details)["fault"] for finding, _, details in findings}
     assert faults == {
         "lost-update": "none: append fails without faults",
-        "damaged-value": "busy-kills: the same run of storage passed without it",
+        "damaged-value": BLAMES_BUSY_KILLS,
     }
     assert not any(job.cell.has_faults for job in server.jobs if job.cell.workload == "append")
     [row] = (row for row in build_table(exploration.survey) if row[0] == "append")
@@ -154,7 +125,7 @@ def test_rare_bug_without_faults_does_not_hide_one_that_needs_a_kill(tmp_path):
     findings, _ = write_reports(exploration, server.spec, None)
     assert {finding.name: dict(details)["fault"] for finding, _, details in findings} == {
         "nonlinearizable": "none: storage fails without faults",
-        "damaged-value": "busy-kills: the same run of storage passed without it",
+        "damaged-value": BLAMES_BUSY_KILLS,
     }
     assert len(exploration.suite.known_bugs) == 2
 
@@ -169,7 +140,7 @@ def test_bug_without_a_control_is_listed_as_tested(tmp_path):
     server = Server(tmp_path, respond)
     suite = server.summarize().suite
     assert (suite.omissions, suite.known_bugs, suite.is_confirmed) == ([], [], False)
-    assert "known  and still tested: storage shows damaged-value" in format_suite(suite)
+    assert "still tests a known bug: storage shows damaged-value" in str([*list_suite_lines(suite)])
     assert "# Known and tested: storage shows damaged-value" in server.path.read_text()
 
 
@@ -216,7 +187,7 @@ def test_port_conflict_leaves_the_suite_whole_until_a_resumed_search_confirms_it
     exploration = first.summarize()
     assert list_names() >= whole
     assert (exploration.suite.omissions, exploration.suite.is_confirmed) == ([], False)
-    assert format_suite(exploration.suite).splitlines()[-1].startswith("next   chaos explore --resume")
+    assert suggest_next_step(exploration.suite).text == "confirm the suite: chaos explore --resume"
     notes = "\n".join(list_notes(exploration.survey))
     assert ("n1.log: bind: address already in use" in notes, "fixed_ports" in notes) == (True, True)
 

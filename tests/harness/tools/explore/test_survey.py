@@ -32,9 +32,10 @@ def test_each_supported_workload_meets_each_fault(tmp_path):
     survey.apply(replace(jobs[0].cell, status="passed"))
     jobs += [survey.propose(may_run=True).job for _ in range(8)]
     order = [(each.cell.workload, each.cell.fault) for each in jobs]
-    assert order[:4] == [
+    assert order[:5] == [
         ("group", "none"),
         ("produce", "busy-kills"),
+        ("produce", "long-history"),
         ("produce", "kill"),
         ("group", "no s3"),
     ]
@@ -62,8 +63,8 @@ def test_later_runs_avoid_the_option_that_provokes_a_failure(tmp_path):
         survey.apply(records[-1])
     first, *later = survey.cells.values()
     assert first.status == "accepted"
-    assert {each.status for each in later} == {"passed"}
-    assert records[-1].without == {"fetch.varied.limits": False}
+    assert {each.status for each in later if each.has_faults} == {"passed"}
+    assert {tuple(each.options) for each in later if not each.has_faults} == {("fetch.varied.limits",)}
     note, *_ = list_notes([first, *later])
     assert "consumer-stuck" in note
     assert note.endswith("with --set fetch.varied.limits=false")
@@ -180,13 +181,13 @@ def test_one_passing_trial_does_not_blame_an_option(tmp_path, recurs):
     survey = Survey(
         Spec(system=str(file), workload="register", backend="local"), {}, Budget(1000), tmp_path, None
     )
-    failures = [True, False, True, recurs]
+    failures = [True, False, True, recurs, True, False]
     while task := survey.propose(may_run=True):
         cell = task.job.cell
         fails = (cell.workload, cell.fault) == ("register", "none") and failures.pop(0)
         survey.apply(replace(cell, status="accepted" if fails else "passed", accepted=["bug"] * fails))
     trigger = survey.cells["register", "none"].trigger
-    assert trigger == "" if recurs else trigger.endswith("0 of 2 with --set register.cas.share=0")
+    assert trigger == "" if recurs else trigger.endswith("0 of 3 with --set register.cas.share=0")
 
 
 OPTIONS = "abcdefgh"

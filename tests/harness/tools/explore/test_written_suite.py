@@ -188,16 +188,17 @@ def test_suite_and_summary_of_a_broker_with_several_bugs(tmp_path, capsys):
         assert bool(plan.schedule.faults) == ("under" in test.name)
         assert not find(test.workload, test.nemesis, plan.spec.config)
         assert plan.spec.config["record.fields"]
-        assert not plan.spec.config.get("eos.abort.probability")
+        assert test.workload != "eos" or plan.spec.config["eos.abort.probability"]
+        assert ("final.contract" in test.settings) == (test.workload == "group" or "under" in test.name)
     assert describe_suite(exploration.suite) == f"{len(tests)} tests, which passed with two seeds"
     assert (tmp_path / "suite.toml").read_text().count("\n#   chaos test [x]\n") == 7
 
     assert report_exploration(exploration, spec, False, tmp_path) == 1
     lines = capsys.readouterr().out.splitlines()
-    assert lines[0].split()[:3] == ["workload", "none", "kill"]
-    headings = [line.partition(":")[0] for line in lines if line.endswith((": ", "` failed"))]
+    assert lines[2].split()[:3] == ["workload", "none", "kill"]
+    headings = [line.partition(":")[0].strip() for line in lines if line.endswith((":", "` failed"))]
     assert sorted(headings) == ["aborted-read", "consumer-stuck", "impossible-reply", "lost-write"]
-    assert "  fault  kill: the same run of produce passed without it" in lines
+    assert any(line.startswith("  fault      kill: produce showed this in 3 of 3 runs") for line in lines)
     page = next(tmp_path.glob("search-*.html")).read_text()
     assert page.index('id="survey"') < page.index('id="findings"') < page.index('id="suite"')
 
