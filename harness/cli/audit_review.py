@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from ...reports.junit import STATUSES, Case
-from ...reports.tools.review import build_review_account, format_review
+from ...reports.tools.review import build_dry_run_account, build_review_account, format_review
 from ..api.errors import UserError
 from ..campaign.decision import EXIT_CODES
 from ..campaign.engine import Budget
@@ -29,14 +29,16 @@ def review_files(
     review, budget = Review(request, against), Budget(series.budget_s)
     if dry_run:
         result = review.conclude({})
+        account = build_dry_run_account(result, len(review.plans))
     else:
         result = run_review(review, series.out, series.jobs, quiet=series.as_json, budget=budget)
+        account = build_review_account(result, verbose=verbose)
 
-    account = build_review_account(result, verbose=verbose or dry_run)
     case = Case(
         "review", against, STATUSES[result.verdict], account.answer, account.outcome, format_review(account)
     )
-    series.write_junit("chaos audit", [case])
+    if not dry_run:
+        series.write_junit("chaos audit", [case])
     if series.as_json:
         click.echo(store.encode_pretty_json(result).decode(), nl=False)
     else:

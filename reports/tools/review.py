@@ -14,7 +14,7 @@ from ...harness.campaign.decision import OUTCOMES
 from ...harness.campaign.sweep.comparison import Comparison, Difference
 from ...harness.tools.audit.review.changes import Change
 from ...harness.tools.audit.review.exposures import Exposure
-from ...harness.tools.audit.review.run import THIS_CHANGE, ReviewResult, fails, is_doubtful
+from ...harness.tools.audit.review.run import NOT_RUN, THIS_CHANGE, ReviewResult, fails, is_doubtful
 from .. import comparison as layout
 from ..account.model import Table
 from ..advice import Line
@@ -74,6 +74,20 @@ def build_review_account(
     return ReviewAccount(OUTCOMES[result.verdict], answer, tuple(t for t in tables if t.rows), lines)
 
 
+def build_dry_run_account(result: ReviewResult, comparisons: int) -> ReviewAccount:
+    """Return how the files were read, given a result without the runs of its `comparisons`."""
+    changes = (
+        replace(each, status="tested", reason="") if each.reason == NOT_RUN else each
+        for each in result.changes
+    )
+    account = build_review_account(replace(result, changes=tuple(changes)), verbose=True)
+    if not comparisons:
+        return account._replace(outcome="dry run")
+    lines = (*(line for line in account.lines if line.label != "next"), Line("next", "remove --dry-run"))
+    answer = f"the review would run the same failures on {format_count(comparisons, 'pair')} of clusters"
+    return ReviewAccount("dry run", answer, account.tables, lines)
+
+
 def _answer(result: ReviewResult, comparison: Comparison) -> str:
     measured = [each for each in comparison.differences if each.kind != "risk"]
     if result.obstacle:
@@ -92,7 +106,7 @@ def _answer(result: ReviewResult, comparison: Comparison) -> str:
     if not (result.exposures or any(change.status == "tested" for change in result.changes)):
         if accepted:
             return "each change that affects safety is accepted, so nothing was run"
-        what = "no setting that affects safety" if result.changes else "no setting"
+        what = "no setting that affects safety" if result.changes else "no setting that chaos reads"
         return f"{what} differs from {result.against}, so nothing was run"
     is_accepted = accepted or any(each.after == "accepted" for each in result.exposures)
     answer = f"this change adds no loss and no risk{' beyond what is accepted' * bool(is_accepted)}"
@@ -193,7 +207,8 @@ def _list_inputs(result: ReviewResult, verbose: bool) -> Iterator[Line]:
     edited = [path for path, state in result.files.items() if state == "changed"]
     if edited and not (result.changes or result.exposures or result.unread or result.obstacle):
         yield Line(
-            "ignored", f"{name_topics(edited, limit)}: only the layout differs, or text that is no setting"
+            "ignored",
+            f"{name_topics(edited, limit)} (only the layout, comments, or parts that chaos does not read)",
         )
 
     for state, note in FILE_NOTES.items():

@@ -70,7 +70,10 @@ def compare_limits(pair: Pair, needs: Mapping[str, Need], accepted: Collection[s
             continue
 
         loses = shorter.harm in LOSSES and not shorter.advisory and shorter.risk not in accepted
-        origins = [each.origin for each in (was, now) if each]
+        both = [each for each in (was, now) if each]
+        settings = _find_settings(
+            pair, [each.origin for each in both if each.origin.file], [each.setting for each in both]
+        )
         yield Exposure(
             kind="limit",
             name=shorter.name,
@@ -80,13 +83,18 @@ def compare_limits(pair: Pair, needs: Mapping[str, Need], accepted: Collection[s
             after=_format_amount(now),
             problem=shorter.consequence,
             origin=shorter.origin,
-            settings=_find_settings(pair, origins) or expiries or (*pair.edits,) * (is_worse and is_unmet),
+            settings=settings or expiries or (*pair.edits,) * (is_worse and is_unmet),
         )
 
 
-def _find_settings(pair: Pair, origins: Sequence[Origin]) -> tuple[str, ...]:
-    """Return the changed settings that are at one of these places, in either version."""
-    return tuple(name for name, edit in pair.edits.items() if any(each.origin in origins for each in edit))
+def _find_settings(pair: Pair, origins: Sequence[Origin], names: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the changed settings that have one of these names or places, in either version."""
+    found = [name for name, edit in pair.edits.items() if any({v.name, v.alias} & {*names} for v in edit)]
+    for origin in origins:
+        there = [name for name, edit in pair.edits.items() if any(each.origin == origin for each in edit)]
+        # Many unrelated settings can have the origin "default of Kafka".
+        found += there if origin.file or len(there) == 1 else ()
+    return tuple(dict.fromkeys(found))
 
 
 def _index(limits: Sequence[Limit]) -> dict[tuple[str, str, bool], Limit]:

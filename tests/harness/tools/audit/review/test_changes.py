@@ -367,3 +367,20 @@ def test_a_setting_of_an_inactive_profile_is_not_tested_even_if_another_profile_
 def test_a_timeout_that_the_runs_shorten_says_so():
     text = show(conclude(prepare("", "replica.lag.time.max.ms=900000")))
     assert "30000 -> 900000 server.properties:3 (the runs use 300000)" in text
+
+
+def test_a_dry_run_has_no_verdict_and_writes_nothing():
+    prepare(produce("acks=all"), produce("acks=1"))
+    done = invoke("audit", "server.properties", "producer.properties", "--against", "old", "--dry-run")
+    assert (
+        done.stdout.startswith("dry run: ") and "all -> 1" in done.stdout and "not tested" not in done.stdout
+    )
+    assert done.exit_code == 0 and not Path("chaos-audits").exists()
+
+
+def test_an_accepted_risk_accepts_no_other_removed_line():
+    before, after = "group.id=g\nauto.offset.reset=earliest\nsession.timeout.ms=9000", "group.id=g"
+    review = prepare(
+        {"consumer.properties": before}, {"consumer.properties": after}, accepted=("offset-reset",)
+    )
+    assert list(list_differing(review)) == ["session.timeout.ms"]
