@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...reports.advice import Line
 from ...reports.tools.audit_advice import name_topics
-from ...reports.tools.audit_verdict import describe_unresolved
 from ..api.settings import format_setting_value
 from ..tools.audit.experiments.deployment import Deployment, Model
-from ..tools.audit.model import ReadOptions
+from ..tools.audit.model import ReadOptions, Unresolved
 from ..tools.audit.request import AuditRequest, choose_system, find_product, read_deployment
 
 NODES = "nodes"
 OFFSET_RESET = "auto.offset.reset"
-MAX_NAMES = 12
+MAX_NAMES, MAX_UNRESOLVED = 12, 3
 
 
 class StudyFiles(NamedTuple):
@@ -68,20 +68,27 @@ def _read_row(request: AuditRequest, row: Mapping[str, Any]) -> tuple[Deployment
 
 def _describe(deployment: Deployment) -> list[Line]:
     configuration = deployment.configuration
-    lines = [Line("files", ", ".join(each.path for each in configuration.files))]
-    if configuration.topic_groups[1:]:
-        lines.append(
-            Line("studied", f"{name_topics(configuration.topic_groups[0])}, with the weakest settings")
-        )
-    values = (value for each in deployment.lines.values() for value in each)
-    unused = [value.name for value in values if value.use != "run"]
-    weakest = next(iter(deployment.topics.values())).values.values()
-    unused += [
-        each.alias or each.name
-        for each in weakest
-        if each.origin.file and each.use == "limit" and not each.targets
+    paths = [each.path for each in configuration.files]
+    weakest = [each for each in next(iter(deployment.topics.values())).values.values() if each.origin.file]
+    used = [f"{each.alias or each.name}={each.text}" for each in weakest if each.targets]
+    unused = [value.name for each in deployment.lines.values() for value in each if value.use != "run"]
+    unused += [each.alias or each.name for each in weakest if each.use == "limit" and not each.targets]
+    groups = configuration.topic_groups
+
+    lines = [
+        Line("studied", f"{name_topics(groups[0])}, with the weakest settings" if groups[1:] else ""),
+        Line("from files", name_topics(used, MAX_NAMES)),
+        Line("not used", name_topics(list(dict.fromkeys(unused)), MAX_NAMES)),
+        *(
+            Line("unresolved", _describe_unresolved(item))
+            for item in configuration.unresolved[:MAX_UNRESOLVED]
+        ),
+        *(Line("warning", text) for text in configuration.warnings),
+        Line("details", shlex.join(["chaos", "audit", *paths, "--dry-run"]), is_command=True),
     ]
-    if unused := list(dict.fromkeys(unused)):
-        lines.append(Line("not used", name_topics(unused, MAX_NAMES)))
-    lines += [Line("unresolved", describe_unresolved(item)) for item in configuration.unresolved]
-    return lines + [Line("warning", text) for text in configuration.warnings]
+    return [line for line in lines if line.text]
+
+
+def _describe_unresolved(item: Unresolved) -> str:
+    """Leave out the options that settle it, which are those of an audit."""
+    return f"{item.origin}: {item.problem}" if item.origin.file else item.problem

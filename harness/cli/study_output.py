@@ -96,8 +96,13 @@ def print_study(
         return
 
     asked, comparison = results.matrix, results.comparison
+    # Files give every setting a value. If none is varied, the user has chosen none of them.
+    is_unchosen = bool(sources) and len(asked.rows) == 1
+    if is_unchosen:
+        comparison = msgspec.structs.replace(comparison, clients=())
     lines = [
         *sources,
+        *(Line("note", note) for note in _list_notes(results, with_ignored=not is_unchosen)),
         *_list_footer(results),
         Line("report", shorten_path(write_study_page(results)), is_command=True),
     ]
@@ -151,10 +156,10 @@ def _build_json(results: Results, is_question: bool) -> dict[str, object]:
     return result | {"dir": str(folder)}
 
 
-def _list_notes(results: Results) -> list[str]:
+def _list_notes(results: Results, *, with_ignored: bool = True) -> list[str]:
     """Return the notes that the comparison does not have."""
     asked, timed = results.matrix, results.timed
-    notes = list_ignored_settings(timed.matrix, results.comparison.untested)
+    notes = list_ignored_settings(timed.matrix, results.comparison.untested) if with_ignored else []
     if asked.answer:
         notes = [f"With '{cell.row}', {cell.untested}." for cell in results.cells if cell.untested]
     if timed.matrix.failures or asked.schedule or asked.measures or asked.nemeses == (NO_FAULTS,):
@@ -180,7 +185,6 @@ def _print_details(results: Results) -> None:
 def _list_footer(results: Results) -> Iterator[Line]:
     asked, timed = results.matrix, results.timed.matrix
     specs = [cell_spec(timed, row, column, timed.seed) for row in timed.rows for column in timed.nemeses]
-    yield from (Line("note", note) for note in _list_notes(results))
     if asked.unmodelled:
         yield Line("ignored", f"chaos does not model {join_words(asked.unmodelled)}")
     if asked.question:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
@@ -23,6 +24,7 @@ from .audit_advice import name_topics
 from .audit_verdict import describe_unresolved
 
 MAX_NAMES = 8
+MAX_NAME_LENGTH = 45
 MAX_ROWS = 20
 ABSENCES = {
     "consumer-away": "a consumer may be away",
@@ -120,7 +122,9 @@ def _explain_unknown(result: ReviewResult, measured: Sequence[Difference]) -> st
     if doubtful := next(filter(is_doubtful, measured), None):
         return f"in some runs only, this change {doubtful.effect} {doubtful.when}"
     if names := _list_names(change for change in result.changes if change.status == "not-tested"):
-        return f"the change of {name_topics(names, 2)} may matter, and was not tested"
+        if len(names) == 1 and len(names[0]) <= MAX_NAME_LENGTH:
+            return f"the change of {names[0]} may matter, and was not tested"
+        return f"{format_count(len(names), 'changed setting')} may matter, but could not be tested"
     if result.unread:
         return "this change affects something that chaos cannot read, which was not tested"
     return "some runs were inconclusive"
@@ -143,7 +147,7 @@ def _locate(change: Change) -> str:
 
 
 def _qualify(text: str, topics: Sequence[str]) -> str:
-    return f"{text} ({name_topics(topics, 2)})" if topics else text
+    return f"{text} ({name_topics(topics, 1)})" if topics else text
 
 
 def _join_comparisons(result: ReviewResult) -> Comparison:
@@ -248,13 +252,12 @@ def _list_next_steps(result: ReviewResult, in_suite: bool) -> Iterator[Line]:
     )
     if not values:
         return
-    more = " and so on" * (len(values) > MAX_NAMES)
     if in_suite:
-        quoted = ", ".join(f'"{value}"' for value in values[:MAX_NAMES])
-        yield Line("next", f"if this is intended, add {quoted}{more} to `accept` of this audit")
+        quoted = ", ".join(json.dumps(value, ensure_ascii=False) for value in values)
+        yield Line("next", f"if this is intended, add {quoted} to the key accept of this audit")
     else:
-        options = " ".join(f"--accept {shlex.quote(value)}" for value in values[:MAX_NAMES])
-        yield Line("next", f"if this is intended, add {options}{more}")
+        options = " ".join(f"--accept {shlex.quote(value)}" for value in values)
+        yield Line("next", f"if this is intended, add {options}", is_command=True)
 
 
 def _is_blamed(result: ReviewResult) -> bool:

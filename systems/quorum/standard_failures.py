@@ -14,6 +14,8 @@ from .replication import Replication
 from .settings import get_flush_period_ms
 
 BLACKOUT_MS = 5_000
+MAX_SYNC_WAIT_MS = 30_000
+"""Without a commit log, the first sync comes after an hour, which is too long to simulate."""
 SKEW_MS = 5_000
 _REPAIR_SETTINGS = ("hint", "max.hint.", "anti.entropy.", "gc.grace.", "tombstone.")
 COUNTING_WORKLOAD = "write-once"
@@ -72,7 +74,7 @@ def list_failures(topology: Topology, config: Mapping[str, Any]) -> Iterator[Sta
         "all",
         BLACKOUT_MS,
         # Before the first sync, a loss would show only the age of the cluster.
-        start_ms=START_MS + get_flush_period_ms(config),
+        start_ms=START_MS + min(get_flush_period_ms(config), MAX_SYNC_WAIT_MS),
         workload=COUNTING_WORKLOAD,
     )
     yield _skew_clock(topology, config)

@@ -92,7 +92,7 @@ def test_command_prints_the_shown_lines(command, tmp_path):
 
 def assert_prints(done, shown):
     """Check a command's exit code and output against the lines of a page, in which … stands for any text."""
-    is_invalid = any(line.startswith("invalid") for line in shown.splitlines())
+    is_invalid = any(line.startswith(("invalid", "failed:")) for line in shown.splitlines())
     assert done.returncode == is_invalid, done.stdout + done.stderr
     if not series.is_recorded_environment():
         pytest.skip("a seed gives the shown run only with the versions in series.json")

@@ -6,6 +6,7 @@ import pytest
 
 from chaos_harness.harness.campaign.sweep.matrix import cell_spec
 from chaos_harness.harness.cli import study
+from chaos_harness.harness.cli.study_files import read_study_files
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from tests.command_line import invoke
 
@@ -85,3 +86,9 @@ def test_properties_that_are_valid_toml_are_no_study_file(plan):
 def test_a_missing_file_is_named(plan):
     done = invoke("study", "server.properties", "missing.yaml")
     assert done.exit_code == 2 and "missing.yaml" in done.stderr
+
+
+def test_the_settings_of_the_files_are_listed_once(plan):
+    lines = {line.label: line.text for line in read_study_files(["server.properties"], [{"acks": "1"}]).lines}
+    assert lines["from files"] == "default.replication.factor=2, min.insync.replicas=2"
+    assert lines["not used"] == "num.io.threads, my.plugin"

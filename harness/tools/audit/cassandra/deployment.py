@@ -77,6 +77,8 @@ def list_lines(files: Files) -> dict[Line, list[Value]]:
 
     lines: dict[Line, list[Value]] = defaultdict(list)
     for table, entry in entries:
+        if entry.ignored and not entry.value:
+            continue  # A key without a value.
         setting = describe_entry(entry, resolution)
         use: Use = "unmodelled" if setting.status == "not-modelled" else "irrelevant"
         reason = setting.note

@@ -384,3 +384,10 @@ def test_an_accepted_risk_accepts_no_other_removed_line():
         {"consumer.properties": before}, {"consumer.properties": after}, accepted=("offset-reset",)
     )
     assert list(list_differing(review)) == ["session.timeout.ms"]
+
+
+def test_a_keyspace_without_a_commit_log_needs_no_long_run():
+    before = SCHEMA.format("comment = ''")
+    after = before.replace("3};", "3} AND durable_writes = false;")
+    (plan,) = prepare({"schema.cql": before}, {"schema.cql": after}).plans.values()
+    assert max(each.time_limit_ms for own in plan.matrix.failures.values() for each in own) < 300_000
