@@ -24,7 +24,13 @@ from ...harness.nodes.jars import JAVA
 from ..broker.kafka_system import KafkaSystem
 from ..broker.observation.health import query_broker_health
 from ..broker.observation.situations import list_excluded_situations
-from ..broker.zones import CONTROLLER_RACK, list_broker_racks, place_controllers
+from ..broker.zones import (
+    COLOCATED,
+    CONTROLLER_RACK,
+    DEFAULT_CONTROLLERS,
+    list_broker_racks,
+    place_controllers,
+)
 from ..clients.bundled import BundledServer
 from . import membership
 from .actions import ACTIONS, run_action
@@ -133,6 +139,9 @@ class ApacheKafkaSystem(BundledServer, KafkaSystem):
         if str(given.get("spares", 0)) != "0":
             # The voters of the controller quorum are fixed, so only a broker that is not one can come and go.
             defaults[ROLES.name] = "broker"
+        if COLOCATED.name in given and given.get(ROLES.name, "broker") == "broker":
+            # Both values need controllers with processes of their own, or they would test the same.
+            defaults = {ROLES.name: "broker", CONTROLLERS.name: DEFAULT_CONTROLLERS, **defaults}
         if str(CONTROLLERS.read(given)) != "1" or CONTROLLER_RACK.read(given):
             defaults[ROLES.name] = "broker"
         return defaults

@@ -39,7 +39,7 @@ from .settings import AS_KAFKA
 from .standard_failures import choose_workload, list_failures
 from .timeouts import REAL_WORKLOAD_DEFAULTS, choose_defaults, choose_pace
 from .variations import list_variations
-from .zones import BROKER_RACK, choose_zone_defaults, list_racks, split_racks, validate_zones
+from .zones import choose_zone_defaults, count_needed_brokers, list_racks, validate_zones
 
 
 class KafkaSystem(System):
@@ -61,7 +61,7 @@ class KafkaSystem(System):
         return defaults | choose_delivery_defaults(given, defaults) | choose_zone_defaults(given)
 
     def count_needed_nodes(self, given: Mapping[str, Any]) -> int:
-        return max(len(split_racks(BROKER_RACK, given)), super().count_needed_nodes(given))
+        return max(count_needed_brokers(given), super().count_needed_nodes(given))
 
     def subjects(self, config: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
         return {"rack": racks} if (racks := list_racks(config)) else {}

@@ -104,6 +104,17 @@ def choose_zone_defaults(given: Mapping[str, Any]) -> dict[str, int]:
     return {CONTROLLERS.name: listed} if listed else {}
 
 
+def count_needed_brokers(given: Mapping[str, Any]) -> int:
+    machines = [int(place.machine[1:]) for place in _place_given_controllers(given) if place.machine]
+    return max([len(split_racks(BROKER_RACK, given)), *machines])
+
+
+def _place_given_controllers(given: Mapping[str, Any]) -> list[Place]:
+    """Return the places for settings that may lack their defaults, and may still be text."""
+    count = CONTROLLERS.parse(CONTROLLERS.read({**choose_zone_defaults(given), **given}))
+    return place_controllers(given, int(count))
+
+
 def place_controllers(config: Mapping[str, Any], count: int) -> list[Place]:
     """Return the places of `count` controllers. They do not depend on the number of brokers."""
     chosen, listed = split_racks(CONTROLLER_RACK, config), split_racks(BROKER_RACK, config)
@@ -159,8 +170,7 @@ def validate_zones(topology: Topology, config: Mapping[str, Any]) -> None:
 
 def describe_controllers(config: Mapping[str, Any]) -> str:
     """Return where the bundled broker's controllers are, or an empty string if they have no place."""
-    count = int(CONTROLLERS.parse(CONTROLLERS.read({**choose_zone_defaults(config), **config})))
-    places = place_controllers(config, count)
+    places = _place_given_controllers(config)
     if not any(place.rack or place.machine for place in places):
         return ""
     parts = []
@@ -171,4 +181,4 @@ def describe_controllers(config: Mapping[str, Any]) -> str:
             if place.rack == rack
         ]
         parts.append(join_names_as_english_list(names) + (f" in zone {rack}" if rack else ""))
-    return f"{'controllers' if count > 1 else 'controller'} {', '.join(parts)}"
+    return f"{'controllers' if len(places) > 1 else 'controller'} {', '.join(parts)}"

@@ -80,8 +80,8 @@ class _Namer:
         }
         self._standbys = ""
         """The selector of the dedicated controllers that are not active."""
-        self._has_places = any(node.rack or node.machine for node in self._topology.nodes)
-        """True if a controller's name says where it is, which a role would not preserve."""
+        self._has_places = any(node.rack or node.machine for node in self._topology.with_role("controller"))
+        """True if a controller's name says where it is. Only one that fails alone is then named by role."""
         for node in self._view.select("controller", ""):
             self._standbys = f"{self._topology.get_node(node).role}s-controller"
         matches = {selector: self._resolve(selector) for selector in self._list_selectors(log)}
@@ -90,6 +90,8 @@ class _Namer:
     def name(self, hosts: Collection[str]) -> str:
         """Return a selector for the hosts, which consists of as few roles as possible."""
         left, parts = set(hosts), []
+        if self._has_places and left == self._resolve("controller"):
+            return "controller"
         for selector, matched in self._matches:
             if matched and matched <= left:
                 left -= matched

@@ -48,6 +48,7 @@ from .outcomes import translate_aiokafka_errors
 from .pipelining import Backoff, DeliveryLimits
 from .placement import place_behind
 from .producer import AiokafkaProducer
+from .read_replicas import refresh_for_unknown_replicas
 from .rebootstrap import add_rebootstrap
 from .replies import report_impossible_replies
 from .settings import (
@@ -317,6 +318,8 @@ class AiokafkaLog:
             self._add_recovery(consumer._client)
             if self.extends_joins:
                 extend_join_timeout(consumer._client, self._config)
+        if self._rack:
+            refresh_for_unknown_replicas(consumer._client)
         if self._limits is not None:
             vary_fetch_limits(consumer._client, self._limits)
         return consumer

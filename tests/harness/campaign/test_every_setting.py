@@ -34,8 +34,12 @@ TEXTS = {
     "ring.weights": ["n1=2"],
     "ring.locations": ["n1=dc1/a,n2=dc1/b,n3=dc1/c"],
     "client.datacenter": ["dc1"],
+    "broker.rack": ["a,b,c"],
+    "controller.rack": ["a,a,b"],
+    "client.rack": ["b"],
 }
 """Values of the settings that are free text."""
+WITH_RACKS = ("controller.rack", "client.rack")
 STOPPING = {
     "quota.producer.default=50": "50 bytes a second are less than one request",
     "transaction.add.partitions=first": "the broker rejects writes to the other partitions",
@@ -75,7 +79,8 @@ def plan_study(system, setting, rng):
     """Return the study of the first value that chaos accepts."""
     [row] = combination_rows({setting.name: [str(setting.default)]})
     chosen = {"system": system, **choose_options({"system": system}, [row])}
-    base = Matrix(name="study", nemeses=(), rows=(), seeds=1, rate=10, **chosen)
+    racks = {"broker.rack": "a,b,c"} if setting.name in WITH_RACKS else {}
+    base = Matrix(name="study", nemeses=(), rows=(), seeds=1, rate=10, settings=racks, **chosen)
     default = resolve_plan(apply_failure(base.to_run_spec(), NO_FAULT)).spec.config[setting.name]
 
     values = list_values(setting, default)

@@ -10,6 +10,7 @@ from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored.store import read_node_events
+from chaos_harness.harness.tools.translation.confirmation import plan_confirmation
 from chaos_harness.systems.broker.system import BrokerSystem
 from tests.systems.clients.kafka.simulated import simulate
 
@@ -66,6 +67,12 @@ def test_an_impossible_layout_is_rejected(settings, advice):
         plan(settings)
 
 
+def test_a_study_gets_a_broker_for_each_rack_and_each_colocated_controller():
+    count = BrokerSystem().count_needed_nodes
+    assert (count(TWO_ZONES), count({"kafka.controllers": "5"})) == (4, 0)
+    assert count({"kafka.controllers": "5", "controller.colocated": "true"}) == 5
+
+
 def test_a_rack_cannot_be_selected_without_racks():
     with pytest.raises(UserError, match=r"no node has a rack: set broker\.rack"):
         plan({}, schedule=Schedule((Fault(at_ms=0, kind="kill", selector="rack(a)"),)))
@@ -118,6 +125,24 @@ def test_a_fault_hits_the_controller_on_the_same_machine():
     others = ("b2", "b3", "b4", "c2", "c3")
     outgoing = {(inside, outside) for inside in ("b1", "c1") for outside in others}
     assert set(map(tuple, cut["links"])) == outgoing | {link[::-1] for link in outgoing}
+
+
+@pytest.mark.long
+def test_kafka_gets_the_same_places_and_the_same_zone(tmp_path):
+    settings = {**TWO_ZONES, **COLOCATED, "client.rack": "b", "replica.selector.class": "rack-aware"}
+    faults = [
+        Fault(at_ms=100 * number, kind="pause", selector=selector, duration_ms=10)
+        for number, selector in enumerate(("rack(a)", "controller", "b3"), 1)
+    ]
+    outcome = run(settings, *faults, root=tmp_path)
+    model = resolve_plan(outcome.spec)
+    real = resolve_plan(
+        plan_confirmation(outcome.folder, model, system="kafka", backend="local", overrides={}).spec
+    )
+    for role in ("broker", "controller"):
+        assert list_places(real.topology, role) == list_places(model.topology, role)
+    assert real.spec.config | settings == real.spec.config
+    assert [fault.selector for fault in real.schedule.faults] == ["rack(a)", "controller", "b3+c2"]
 
 
 async def time_a_write(running):

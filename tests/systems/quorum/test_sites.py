@@ -50,3 +50,17 @@ def test_a_study_also_loses_the_data_center_of_the_omitted_nodes():
 
 def test_a_study_has_every_node_that_the_locations_name():
     assert registry.load("systems", "quorum").count_needed_nodes({"ring.locations": "n5=dc2/a"}) == 5
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("locations", "one_way_ms"),
+    [("n1=dc1/a,n2=dc1/a,n3=dc1/a", 0), ("n1=dc1/a,n2=dc1/b,n3=dc1/c", 20), ("n1=x/a,n2=y/a,n3=z/a", 60)],
+)
+def test_a_quorum_takes_a_round_trip_between_sites(locations, one_way_ms):
+    latencies = {"sim.latency.zone.ms": 20, "sim.latency.datacenter.ms": 40}
+    settings = {"conflict": "lww", "ring.locations": locations, **latencies}
+    spec = Spec(system="quorum", workload="register", rate=20, time_limit_ms=2_000, settings=settings)
+    writes = [op for op in execute_spec(spec, root=None).history.operations if op.invoke.f == "write"]
+    fastest_ms = min(op.completion.time - op.invoke.time for op in writes) / 1e6
+    assert 2 * one_way_ms <= fastest_ms < 2 * one_way_ms + 10

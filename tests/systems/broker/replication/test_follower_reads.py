@@ -101,3 +101,17 @@ def test_a_consumer_that_compares_epochs_outlives_the_leader_and_the_follower(ki
         return await read_through(running, lambda: running.cluster.kill(killed))
 
     assert simulate(scenario, **NEARBY, **{"detect.truncation": True}) < 2
+
+
+@pytest.mark.parametrize("client", ["aiokafka", "aiokafka-plain"])
+def test_a_consumer_finds_a_follower_that_its_metadata_lacks(client):
+    async def scenario(running):
+        await running.cluster.leave("b3", patience_ms=1_000)
+
+        async def bring_back():
+            await running.cluster.restart("b3")
+            await until(running, "isr-expanded", isr=["b1", "b2", "b3"])
+
+        return await read_through(running, bring_back)
+
+    assert simulate(scenario, client=client, **NEARBY) < 2
