@@ -58,7 +58,11 @@ def describe_ignored_settings(spec: Spec) -> dict[str, str]:
 
     The result is empty for an invalid specification, whose run reports the error.
     """
-    plugins = (registry.load("systems", spec.system), registry.load("workloads", spec.workload))
+    plugins = (
+        registry.load("systems", spec.system),
+        registry.load("workloads", spec.workload),
+        registry.load("backends", spec.backend),
+    )
     conditional = {
         setting.name: setting for plugin in plugins for setting in plugin.settings if setting.ignored
     }

@@ -7,6 +7,7 @@ import pytest
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.campaign.ineffective_options import describe_ignored_settings
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored.store import read_node_events
@@ -71,6 +72,14 @@ def test_a_study_gets_a_broker_for_each_rack_and_each_colocated_controller():
     count = BrokerSystem().count_needed_nodes
     assert (count(TWO_ZONES), count({"kafka.controllers": "5"})) == (4, 0)
     assert count({"kafka.controllers": "5", "controller.colocated": "true"}) == 5
+
+
+def test_a_setting_that_needs_racks_is_ignored_without_them():
+    settings = {"client.rack": "a", "replica.selector.class": "rack-aware", "sim.latency.zone.ms": 2}
+    assert describe_ignored_settings(Spec(workload="produce", settings=settings)).keys() == settings.keys()
+    assert not describe_ignored_settings(
+        Spec(workload="produce", settings={**settings, "broker.rack": "a,b"})
+    )
 
 
 def test_a_rack_cannot_be_selected_without_racks():
