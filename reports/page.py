@@ -383,7 +383,9 @@ def _collect_run_metadata(run: Run, ops: Mapping[str, int], end: int) -> list[Na
         NamedValue(
             "Operations", f"{ops['ok']:,} ok, {ops['fail']:,} fail, {ops['info']:,} info (outcome unknown)"
         ),
-        NamedValue("Length", f"{end / 1e6:.1f} s{simulated}"),
+        NamedValue(
+            "Length", f"{end / 1e6:.1f} s{simulated}{', with the recovery and the final reads' * bool(spec)}"
+        ),
     ]
     if result.get("wall_seconds"):
         facts.append(NamedValue("Took", f"{float(result['wall_seconds']):.1f} s"))

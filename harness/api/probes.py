@@ -41,8 +41,8 @@ PROBE_GUARDS = Scope("harness")(
 PROBE_FOLLOW = Scope("harness")(
     "probe.follow",
     True,
-    "If a store may have shards without a probe: try all nodes when a fault begins, and also probe the "
-    "shards at which the workload fails",
+    "If a store may have shards without a probe: try all nodes when a fault begins or ends, and also "
+    "probe the shards at which the workload fails",
 )
 
 

@@ -184,6 +184,12 @@ class Workload(ABC):
         """Return the partitions that the workload may stop using during a run, which is then no outage."""
         return ()
 
+    def find_retired_partitions(self, history: History, config: Mapping[str, Any]) -> Collection[str]:
+        """Return those of `list_retiring_partitions` that may have retired in a run. The silence of the
+        others after their last request may hide an outage.
+        """
+        return self.list_retiring_partitions(config)
+
     def list_probed_capabilities(self, config: Mapping[str, Any]) -> Collection[str]:
         """Return the client interfaces that the probes may use to measure outages."""
         return {*self.get_required_capabilities(config), *filter(None, [self.alternative])}

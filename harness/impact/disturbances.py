@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -50,12 +51,12 @@ class Disturbances(NamedTuple):
     client_delays: Sequence[Sequence[Delay]] = ()
 
 
-def sort_faults(history: History, spans: Sequence[Span], clients: int) -> Disturbances:
-    """Sort the faults of a history. `spans` has the durations of those that began in the main phase."""
+def sort_faults(history: History, spans: Sequence[Span], end: int, clients: int) -> Disturbances:
+    """Sort the faults of a history. `spans` has the durations of those that began before `end`."""
     faults = find_fault_intervals(history)
     at_nodes = [fault for fault in faults if _list_nodes(fault)]
-    # The events of another tool are in `spans` only, and name no targets.
-    at_clients = {fault.earliest_start for fault in faults} - {fault.earliest_start for fault in at_nodes}
+    # The events of another tool have a span, but no interval and no targets.
+    pairs = zip_longest(spans, (fault for fault in faults if fault.earliest_start < end))
 
     def get_span(fault: FaultInterval) -> Span:
         # The successor of a killed client works at once, so that fault excuses only what it interrupts.
@@ -67,7 +68,7 @@ def sort_faults(history: History, spans: Sequence[Span], clients: int) -> Distur
 
     by_slot = [[f for f in faults if host in f.targets] for host in make_client_host_names(clients)]
     return Disturbances(
-        at_nodes=Spans(span for span in spans if span.start not in at_clients),
+        at_nodes=Spans(span for span, fault in pairs if fault is None or _list_nodes(fault)),
         strikes=sorted(Strike(fault.earliest_start, _list_nodes(fault)) for fault in at_nodes),
         node_delays=list_delays(at_nodes),
         broken_links=Spans(map(get_span, filter(_breaks_links, faults))),

@@ -44,7 +44,7 @@ def collect_evidence(
     """
     span, probing = get_main_phase(history, context), context.probing
     spans = [fault.span for fault in list_faults(history, span.end)]
-    faults, disturbances = Spans(spans), sort_faults(history, spans, context.concurrency)
+    faults, disturbances = Spans(spans), sort_faults(history, spans, span.end, context.concurrency)
     requests = list(list_requests(history.operations, span.end, get_kinds(context)))
     unexcused = list(excuse_struck(requests, disturbances, history.end_ns))
     outputs = _follow_inputs(history, context, workload, span, disturbances.absences, waits)
@@ -54,7 +54,7 @@ def collect_evidence(
     backlogs, unmeasured = dict(probed.backlogs), dict(probed.unmeasured)
     missing = [name for name in REQUEST_KINDS if name not in backlogs and unmeasured.get(name) != NO_READS]
     if missing:
-        retiring = frozenset(workload.list_retiring_partitions(context.config))
+        retiring = frozenset(workload.find_retired_partitions(history, context.config))
         own = _collect_own_work(history, context, unexcused, span, retiring)
         backlogs, unmeasured = _replace_probes(probed, own, missing)
 

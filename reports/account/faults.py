@@ -21,6 +21,11 @@ MIN_WAIT_S = 1.0
 MIN_FAILED_SHARE = 0.05
 """A share of failed requests is notable if it exceeds that outside faults by this much."""
 HEADINGS = {"writes": "writes stopped", "reads": "reads stopped", "output": "output stopped"}
+_REQUESTS = {
+    END_TO_END: "deliveries",
+    "probe write": "the writes that chaos adds to measure stops",
+    "probe read": "the reads that chaos adds to measure stops",
+}
 _LENGTH = re.compile(r" for [\d.]+ (?:m?s|(?:second|minute|hour|day)s?)(?= \(|$)")
 
 Anomalies = Sequence[Mapping[str, Any]]
@@ -310,7 +315,7 @@ def _describe_slowdown(during: Latency, usual: Latency | None, only_failures: bo
     parts = []
     usual_share = (usual.failed_share or 0) if usual else 0
     if (share := during.failed_share or 0) >= usual_share + MIN_FAILED_SHARE:
-        requests = "deliveries" if during.operation == END_TO_END else f"{during.operation} requests"
+        requests = _REQUESTS.get(during.operation, f"{during.operation} requests")
         before = f" (usually {format_share(usual_share)})" if usual_share else ""
         parts.append(f"{format_share(share)} of {requests} failed{before}")
 

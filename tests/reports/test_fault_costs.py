@@ -315,3 +315,32 @@ def test_the_price_of_a_fix_leaves_out_differences_below_a_tenth():
 def test_the_price_of_a_fix_includes_slowness_during_faults():
     runs = run(fault(latencies=latency(3, 6))), run(fault(latencies=latency(3, 404)))
     assert list_price(*runs) == [("slowest 1 % of send in faults", "6.0 ms", "404 ms")]
+
+
+SLOW_SEND = LongestWait("send", 3.4)
+
+
+@pytest.mark.parametrize(
+    ("first", "has_price"),
+    [
+        (fault(0, latencies=latency(3, 6)), True),
+        (fault(0, latencies=latency(3, 6), longest_wait=LongestWait("read", 3.4)), True),
+        (fault(0, latencies=latency(3, 6), longest_wait=SLOW_SEND), False),  # Too few were slow for 1 %.
+        (fault(0), False),
+        (None, False),
+    ],
+)
+def test_price_compares_the_slowest_requests_only_over_the_same_faults(first, has_price):
+    before = run(*filter(None, [first]), fault(20, latencies=latency(3, 10)))
+    after = run(fault(0, latencies=latency(3, 6)), fault(20, latencies=latency(3, 3204)))
+    assert bool(list_price(before, after)) == has_price
+
+
+def test_price_and_figures_keep_the_output_apart_from_reads():
+    def with_output(seconds):
+        output = stop(10, 10 + seconds, is_output=True)
+        return run(fault(), reads=output, read_requests=SERVED, output=output, own_output=stop(40, 46))
+
+    assert [row[0] for row in list_price(with_output(21), with_output(4))] == ["output stopped"]
+    (line,) = (line for line in print_lines(with_output(21), verbose=True) if line.startswith("outages"))
+    assert line == "outages no write outage; no read outage"

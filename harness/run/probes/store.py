@@ -185,7 +185,7 @@ class StoreProbe:
         # look like a dead shard, although the other nodes serve their keys.
         if self._fault_events != test.count_fault_events():
             self._fault_events = test.count_fault_events()
-            for host in self.hosts if self._fault_events > 2 * test.count_heals() else ():
+            for host in self.hosts:
                 probing.repeated_writes.append(wait := self._create_wait(self._keys[0]))
                 self._request("writes", host, wait)
 

@@ -70,7 +70,7 @@ def test_partition_that_stalls_apart_from_the_probes_counts(probes_until, sent, 
 
 @pytest.mark.parametrize(("target", "high"), [("client-1", 0), ("client-2", END), ("n1", 10)])
 def test_fault_at_its_own_client_excuses_a_request(target, high):
-    history = build(call(1, "write", 11, 20, "info", key="k"), target=target, kind="pause")
+    history = build(call(1, "write", 11, 20, "info", key="k"), target=target, kind_of_fault="pause")
     assert measure(probe(has_all_shards=False), history).writes.bounds == (0, high)
 
 
@@ -188,7 +188,7 @@ def test_single_shard_is_trusted_only_if_one_node_leads_the_others(nodes, leader
     assert protocol.probes_all_shards(SimpleNamespace(members=tuple(nodes))) == is_known
 
 
-def send_until_retired(partition, last_send):
+def send_until_retired(partition, last_send, fault_at=10.99):
     """Send to four partitions, of which one gets its last record at 11 s. `last_send` is that send's end and
     outcome.
     """
@@ -197,7 +197,7 @@ def send_until_retired(partition, last_send):
         now, number = process / 20, process % 4
         if number != partition or now < 11:
             events += call(process, "send", now, now + 0.002, key=f"events/{number}", value=str(process))
-    return build(events)
+    return build(events, faults=((fault_at, 20),))
 
 
 def measure_group(history, share=0.5):
@@ -214,6 +214,10 @@ def test_retired_partition_is_observed_until_its_last_write():
 @pytest.mark.parametrize(("partition", "share"), [(2, 0.5), (3, 0)])
 def test_silence_of_a_partition_that_cannot_retire_has_no_upper_bound(partition, share):
     assert measure_group(send_until_retired(partition, (14, "ok")), share).writes.bounds == (3, None)
+
+
+def test_partition_retires_only_with_its_first_send_after_a_fault():
+    assert measure_group(send_until_retired(3, (14, "ok"), fault_at=10)).writes.bounds == (3, None)
 
 
 @pytest.mark.parametrize("outcome", ["fail", "info"])

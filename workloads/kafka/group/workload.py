@@ -130,6 +130,18 @@ class Group(ReadsLogBack):
         partitions = enumerate(_list_partitions_of_events_topic(config))
         return [str(name) for number, name in partitions if is_witness(number, config, WITNESS_SCALE)]
 
+    def find_retired_partitions(self, history: History, config: Mapping[str, Any]) -> list[str]:
+        # A partition retires only with its first send after a fault has begun or ended.
+        events = 0
+        latest: dict[object, int] = {}
+        is_due: dict[object, bool] = {}
+        for op in history.ops:
+            events += op.is_fault
+            if (op.f, op.type) == ("send", "invoke"):
+                is_due[op.key] = latest.get(op.key, events) != events
+                latest[op.key] = events
+        return [name for name in self.list_retiring_partitions(config) if is_due.get(name)]
+
     async def setup(self, test: Test) -> None:
         if test.concurrency < 3:
             raise UserError(

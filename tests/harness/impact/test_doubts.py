@@ -1,0 +1,252 @@
+"""Each rule for shards without a probe, beside its nearest neighbour. Unless a test says otherwise, n1 is
+killed from 10 to 20 s, and the probes are served throughout.
+"""
+
+import pytest
+from test_outages import END, build, call, down, measure, ns, probe
+
+from chaos_harness.harness.api.probes import Wait
+
+
+def bound(events, probing=None, kind="writes", nodes=2, **faults):
+    """Return the upper bound of the longest outage."""
+    probing = probing or probe(has_all_shards=False)
+    return getattr(measure(probing, build(events, **faults), nodes=nodes), kind).bounds.high
+
+
+def ok(now, key="k", process=0, f="write", **extra):
+    return call(process, f, now, now, key=key, **extra)
+
+
+def fail(now, key="k", process=0, f="write", **extra):
+    return call(process, f, now, now, "fail", key=key, **extra)
+
+
+def with_detour(at=10.5):
+    """Return probes of which one fails at a node, while the others serve its key."""
+    probing = probe(has_all_shards=False)
+    probing.repeated_writes = [Wait("a", ns(at + 0.1))]
+    return probing
+
+
+@pytest.mark.parametrize(("served", "high"), [("k", 4), ("other", 10)])
+def test_only_its_own_key_ends_a_doubt(served, high):
+    assert bound([*ok(11, served), *fail(12), *ok(15, served)]) == high
+
+
+@pytest.mark.parametrize(("cell", "high"), [({"cell": "a"}, 5), ({}, 5), ({"cell": "b"}, 10)])
+def test_cell_is_served_by_itself_or_with_its_whole_group(cell, high):
+    assert bound([*fail(12, cell="a"), *ok(15, **cell)]) == high
+
+
+def test_group_is_not_served_by_one_of_its_cells():
+    assert bound([*fail(12), *ok(15, cell="a")]) == 10
+
+
+@pytest.mark.parametrize(("keys", "high"), [("a", 10), ("ab", 5)])
+def test_transaction_is_in_doubt_until_each_key_is_served(keys, high):
+    def txn(now, outcome, keys):
+        return call(0, "txn", now, now, outcome, value=[["w", key, 1] for key in keys])
+
+    assert bound([*txn(12, "info", "ab"), *txn(15, "ok", keys)]) == high
+
+
+@pytest.mark.parametrize("value", [None, 7, ["step"], [["w"]]])
+@pytest.mark.parametrize("f", ["txn", "batch"])
+def test_requests_without_keys_say_nothing_about_each_other(f, value):
+    assert bound([*call(0, f, 12, 12, "info", value=value), *call(0, f, 15, 15, value=value)]) == 10
+
+
+def test_only_a_transaction_names_keys_in_its_value():
+    value = [["a", "b"]]
+    assert (
+        bound([*call(0, "batch", 12, 12, "info", value=value), *call(0, "batch", 15, 15, value=value)]) == 10
+    )
+
+
+@pytest.mark.parametrize(("f", "high"), [("write", 5), ("read", 10)])
+def test_failed_read_puts_writes_in_doubt_until_a_write_succeeds(f, high):
+    assert bound([*fail(12, f="read"), *ok(15, f=f)]) == high
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "high"),
+    [
+        (12, 12, 10),
+        (9.5, 12, 10.5),  # It was in flight at the onset.
+        (19, 23, 13),
+        (22, 22, 13),  # The shard may have outlasted its fault.
+        (29.5, 29.5, 20),
+        (8, 12, END),  # It was late before the fault, which therefore is not its cause.
+        (9.5, 9.5, END),
+    ],
+)
+def test_doubt_lies_within_the_fault_that_a_request_met(start, end, high):
+    assert bound(call(0, "write", start, end, "info", key="k")) == high
+
+
+def test_request_that_outlasts_the_main_phase_counts_in_full():
+    assert bound(call(0, "write", 19, END + 2, "info", key="k")) == 22
+
+
+@pytest.mark.parametrize(("nodes", "high"), [(1, 0), (2, 10)])
+def test_single_node_has_no_other_shard(nodes, high):
+    assert bound([*fail(12), *ok(13, "other")], nodes=nodes) == high
+
+
+@pytest.mark.parametrize(("failed", "high"), [(11, 2.498), (12.9, 2.498), (13.1, 10)])
+def test_probes_measure_the_outage_that_they_share(failed, high):
+    assert bound(fail(failed), probe(down(10, 12), has_all_shards=False)) == high
+
+
+def test_request_that_outlasts_the_outage_of_the_probes_is_in_doubt():
+    probing = probe(down(10, 12), has_all_shards=False)
+    assert bound(call(0, "write", 11, 15, "info", key="k"), probing) == 10
+
+
+def test_brief_failure_of_a_probe_is_no_shared_outage():
+    assert bound(fail(10.7), with_detour()) == 10
+
+
+def test_probe_that_was_added_speaks_only_from_then_on():
+    probing = probe(has_all_shards=False, added={"b": ns(14)})
+    probing.writes = [
+        *probing.writes,
+        *(Wait("b", ns(n / 2), ns(max(16, n / 2))) for n in range(28, 2 * END)),
+    ]
+    outages = [measure(probing, build(events), nodes=2).writes.bounds for events in ([], fail(12))]
+    assert outages == [(2, 2), (2, 10)]
+
+
+@pytest.mark.parametrize(
+    ("latency_ms", "outcome", "high"), [(200, "ok", 2), (10, "ok", 4), (200, "info", 10)]
+)
+def test_slow_node_explains_only_a_success_that_it_can_have_delayed(latency_ms, outcome, high):
+    events = call(0, "write", 12, 14, outcome, key="k")
+    assert bound(events, kind_of_fault="slow", latency_ms=latency_ms) == high
+
+
+def test_slow_node_explains_nothing_after_it_has_recovered():
+    assert bound(call(0, "write", 22, 24, key="k"), kind_of_fault="slow", latency_ms=200) == 14
+
+
+# Dead nodes
+
+OTHER_CLIENT = ok(13, "other", process=1)
+
+
+@pytest.mark.parametrize(("detour", "high"), [(10.5, 0), (5, 10), (22, 10)])
+def test_dead_node_is_believed_only_if_a_key_was_served_elsewhere_during_the_fault(detour, high):
+    assert bound([*fail(12), *OTHER_CLIENT], with_detour(detour)) == high
+
+
+def test_key_of_the_workload_can_show_the_detour():
+    detour = [*ok(10.8, "hot", process=1), *fail(11, "hot", process=2), *ok(11.2, "hot", process=1)]
+    assert bound([*fail(12), *detour]) == 0
+
+
+@pytest.mark.parametrize(("served", "high"), [(9, 0), (10.01, 0), (11, 10), (14, 0)])
+def test_client_that_was_served_during_the_fault_is_not_at_a_dead_node(served, high):
+    assert bound([*ok(served, "own"), *fail(12), *OTHER_CLIENT], with_detour()) == high
+
+
+def test_late_success_does_not_show_that_a_route_works():
+    assert bound([*call(0, "write", 10.2, 11.5, key="own"), *fail(12), *OTHER_CLIENT], with_detour()) == 0
+
+
+@pytest.mark.parametrize(("served", "high"), [(13, 0), (9, 10), (21, 10)])
+def test_store_that_serves_no_client_may_have_all_their_keys_on_one_shard(served, high):
+    assert bound([*fail(12), *ok(served, "other", process=1)], with_detour()) == high
+
+
+@pytest.mark.parametrize(("process", "high"), [(1, 0), (0, 3)])
+def test_time_counts_in_which_all_clients_were_in_trouble(process, high):
+    events = [*fail(11, "a"), *fail(14, "b"), *ok(15, "c", process=process)]
+    assert bound(events, with_detour()) == high
+
+
+@pytest.mark.parametrize(("node", "high"), [("n1", 0), ("n2", 10)])
+def test_named_node_must_be_the_one_that_was_struck(node, high):
+    events = [*ok(11, "own", node="n3"), *fail(12, node=node)]
+    assert bound(events, with_detour()) == high
+
+
+@pytest.mark.parametrize(("second", "high"), [(11.5, 0), (10.5, 10), (13, 10)])
+def test_later_fault_can_break_a_route_that_worked(second, high):
+    events = [*ok(11, "own"), *fail(12), *ok(14, "other", process=1)]
+    assert bound(events, with_detour(), faults=((10, 20), (second, 20))) == high
+
+
+@pytest.mark.parametrize(
+    ("victims", "fields", "sharers", "high"),
+    [(2, {}, 0, 0), (3, {}, 0, 10), (3, {}, 1, 0), (3, {}, None, 0), (3, {"node": "n1"}, 0, 0)],
+)
+def test_one_of_two_nodes_has_only_half_of_the_clients(victims, fields, sharers, high):
+    events = ok(13, "other", process=3 + 4)
+    for process in range(victims):
+        events += [] if sharers is None else ok(5, process, process=process + sharers, **fields)
+        events += fail(12, process, process=process, **fields)
+    assert bound(events, with_detour()) == high
+
+
+# Faults at the clients
+
+
+def bound_at_client(events, kind, faults=((10, 20),), **params):
+    return bound(events, target="client-1", kind_of_fault=kind, faults=faults, **params)
+
+
+@pytest.mark.parametrize(
+    ("kind", "params", "high"),
+    [
+        ("pause", {}, 0),
+        ("partition", {}, 0),
+        ("away", {}, 0),
+        ("flaky", {}, 0),
+        ("clock", {}, END),
+        ("slow", {"latency_ms": 5_000}, END),  # A delay makes no request fail at once.
+        ("kill", {}, END),  # The successor has long been working.
+    ],
+)
+def test_fault_at_a_client_excuses_only_what_it_can_do(kind, params, high):
+    assert bound_at_client(fail(15, process=1), kind, **params) == high
+
+
+def test_killed_client_is_excused_for_the_request_that_it_was_making():
+    assert bound_at_client(call(1, "write", 9.9, 10.1, "info", key="k"), "kill") == 0
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "high"), [(9.5, 13.9, 0), (9.5, 15, END), (8, 11, END), (14, 14, END)]
+)
+def test_short_fault_at_a_client_does_not_excuse_a_long_wait(start, end, high):
+    assert bound_at_client(call(1, "write", start, end, "info", key="k"), "pause", ((10, 11),)) == high
+
+
+@pytest.mark.parametrize(("served", "process", "high"), [(21, 1, END), (21, 2, 0), (24, 1, 0), (5, 1, 0)])
+def test_excuse_ends_when_the_client_is_served_again(served, process, high):
+    assert bound_at_client([*fail(23, process=1), *ok(served, "other", process=process)], "pause") == high
+
+
+@pytest.mark.parametrize(
+    ("latency_ms", "outcome", "high"), [(400, "ok", 0), (400, "info", 0), (1, "ok", 15), (1, "info", END)]
+)
+def test_delay_at_a_client_excuses_a_wait_in_proportion(latency_ms, outcome, high):
+    assert bound_at_client(call(1, "write", 12, 15, outcome, key="k"), "slow", latency_ms=latency_ms) == high
+
+
+@pytest.mark.parametrize(("value", "high"), [([0] * 20, 0), (0, 14)])
+def test_delay_adds_up_over_the_keys_of_a_request(value, high):
+    assert bound_at_client(call(1, "write", 12, 14, key="k", value=value), "slow", latency_ms=40) == high
+
+
+def test_delay_at_a_client_excuses_nothing_before_it_begins():
+    assert bound_at_client(call(1, "write", 2, 5, key="k"), "slow", latency_ms=400) == 5
+
+
+@pytest.mark.parametrize(
+    ("kind", "params", "high"), [("flaky", {}, 10), ("partition", {"to": "n2"}, 10), ("partition", {}, 0)]
+)
+def test_client_that_can_reach_a_node_is_not_excused_during_a_fault_at_a_node(kind, params, high):
+    value = {"fault": 9, "targets": ["client-1"], "verified": True, "params": params}
+    assert bound([*call("nemesis", kind, 10, 10, value=value), *fail(15, process=1)]) == high
