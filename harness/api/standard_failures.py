@@ -43,6 +43,8 @@ class StandardFailure(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """0 keeps that of the test."""
     settings: Mapping[str, Value] = {}
     """Defaults without which the failure would miss its target. Those that end in `.at.ms` move with it."""
+    named_settings: Mapping[str, Value] = {}
+    """Further defaults if a study file names this failure. In a comparison, they would falsify the rows."""
     only_for: tuple[str, ...] = ()
     """Parts of the names of settings. If there are any, only a study of such a setting runs the failure."""
     workload: str = ""

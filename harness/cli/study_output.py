@@ -25,7 +25,7 @@ from ..campaign.sweep.cells import Cell, list_unshown_by_rows
 from ..campaign.sweep.comparison import Comparison, compare_rows
 from ..campaign.sweep.experiment import describe_experiment, list_ignored_settings
 from ..campaign.sweep.failures import selects_failures
-from ..campaign.sweep.folder import read_untested
+from ..campaign.sweep.follow_ups import read_untested
 from ..campaign.sweep.matrix import NO_FAULTS, Matrix, cell_spec
 from ..campaign.sweep.phrases import join_words
 from ..campaign.sweep.study import answer_matrix, write_answer

@@ -16,6 +16,7 @@ from ..campaign.sweep.cells import Cell, group_unshown
 from ..campaign.sweep.comparison import Comparison, compare_rows
 from ..campaign.sweep.experiment import describe_experiment, list_ignored_settings
 from ..campaign.sweep.figures import LOST, get_column
+from ..campaign.sweep.follow_ups import read_untested
 from ..campaign.sweep.phrases import quote_rows
 from ..campaign.sweep.study import answer_matrix, list_conclusions
 from ..campaign.sweep.table import Table
@@ -41,7 +42,7 @@ def print_sweep_results(folder: Path, cells: list[Cell], as_json: bool) -> None:
             click.echo(f"{cell.row} under {cell.nemesis} is inconclusive: {cell.missed}")
     print_sweep_models(asked)
     click.echo(f"report  {shorten_path(write_sweep_report(folder, cells))}")
-    comparison = compare_rows(asked, cells, untested=sweeps.read_untested(folder, asked))
+    comparison = compare_rows(asked, cells, untested=read_untested(folder, asked))
     for sentence in list_conclusions(asked, cells, comparison):
         click.echo(sentence)
     for sentence in list_ignored_settings(asked):

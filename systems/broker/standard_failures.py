@@ -104,7 +104,7 @@ def _kill_several(partition: str, topology: Topology, factor: int, down_ms: int)
     brokers = [node.name for node in topology.data_nodes]
     for count in range(2, min(max(3, factor), len(brokers))):
         selector, settings = "+".join(brokers[:count]), {}
-        if count == 2 and 1 < factor < len(brokers):
+        if count == 2 and factor > 1:
             selector = f"leader({partition})+successor({partition})"
         elif factor < len(brokers):
             # Replicas are placed on neighbours, so some partition then has all of these brokers.
@@ -139,6 +139,8 @@ def _lose_in_sync_replicas(partition: str, down_ms: int) -> StandardFailure:
         when="when a follower is away and the others are then killed",
         schedule=Schedule((stop, kill)),
         time_limit_ms=kill.at_ms + 2 * down_ms + AFTERMATH_MS,
+        # Otherwise the stale replica could lead, but accept no write.
+        named_settings={"min.insync.replicas": 1},
     )
 
 

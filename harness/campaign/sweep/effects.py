@@ -139,7 +139,13 @@ def _count_affected(cell: Cell, anomaly: str) -> tuple[int, int, str]:
 
 def _list_stops(cell: Cell) -> Iterator[Effect]:
     for subject, name in STOPS.items():
-        if (figure := cell.figures.get(name)) and figure.high:
+        figure = cell.figures.get(name)
+        if figure and figure.at_least and figure.at_most and not figure.high:
+            # Requests failed on keys that no probe covers, so only the upper bound is known.
+            length = f"for up to {format_span(figure.at_most, figure.at_most, 's')}"
+            label, action = f"{subject} may stop {length}", f"may stop {subject} {length}"
+            yield Effect(Harm.STOP, subject, 0, figure.at_most, label, "no stop", action, action)
+        elif figure and figure.high:
             is_endless = figure.until_healed and not (figure.healed_runs or figure.outlasts)
             most = max(figure.high, figure.at_most or 0)
             if figure.at_least:

@@ -27,6 +27,8 @@ MOMENT_MS, MAX_DELAY_MS = 1_700, 10_000
 """Each repetition begins this much later, so that it meets a periodic timer at another point."""
 MAX_RATE = 30.0
 """The default rate is half the workload's own, but at most this. A lower one blurs a group's outages."""
+PLAIN_RATE = 10.0
+"""That of a workload without a group is enough, because the probes measure its outages."""
 
 T = TypeVar("T", bound=Spec)
 
@@ -52,7 +54,7 @@ def find_failure(spec: Spec, name: str, duration_ms: int | None = None) -> Stand
     known = {failure.name: failure for failure in declared if failure.schedule and failure.schedule.faults}
     if name not in known:
         raise make_unknown_name_error("failure", name, known)
-    failure = known[name]
+    failure = replace(known[name], settings={**known[name].settings, **known[name].named_settings})
     if duration_ms is None or failure.schedule is None:
         return failure
     *earlier, last = failure.schedule.faults
@@ -68,9 +70,10 @@ def _list_declared(spec: Spec) -> list[StandardFailure]:
     return list(plan.system.list_standard_failures(plan.topology, plan.spec.config))
 
 
-def apply_failure(spec: T, failure: StandardFailure) -> T:
+def apply_failure(spec: T, failure: StandardFailure, *, is_compared: bool = False) -> T:
     """Return the run of one failure, at the product's defaults and under a steady workload. The settings and
-    the rate of `spec` take precedence, except over the failure's `overrides`.
+    the rate of `spec` take precedence, except over the failure's `overrides`. A failure that `is_compared`
+    is one of many, so it gets the lowest rate that suffices.
     """
     system: System = registry.load("systems", spec.system)
     workload: Workload = registry.load("workloads", failure.workload or spec.workload)
@@ -87,6 +90,7 @@ def apply_failure(spec: T, failure: StandardFailure) -> T:
     unset = declared - set_by_profile - add_equivalents(given)
     settings = {name: value for name, value in defaults.items() if name in unset}
 
+    is_plain = is_compared and failure.is_timed and "groups" not in workload.requires
     has_faults = failure.schedule != Schedule()
     return replace(
         spec,
@@ -96,7 +100,7 @@ def apply_failure(spec: T, failure: StandardFailure) -> T:
         nemesis=failure.nemesis or "none",
         episodes="",
         time_limit_ms=failure.time_limit_ms or spec.time_limit_ms,
-        rate=spec.rate or min(MAX_RATE, workload.default_rate / 2),
+        rate=spec.rate or min(PLAIN_RATE if is_plain else MAX_RATE, workload.default_rate / 2),
     )
 
 

@@ -25,6 +25,7 @@ from ..executors import Executor
 from ..expect import parse_expected_anomalies
 from ..runs import RunLine
 from .cells import Cell, list_requirements, summarize_cells
+from .follow_ups import count_planned_runs, list_missing_repeats, needs_isolation, run_isolation
 from .matrix import (
     DEFAULT_ROW,
     NO_FAULTS,
@@ -37,14 +38,10 @@ from .matrix import (
     name_configuration,
     validate_matrix,
 )
-from .reach import Digests, find_untested, isolate_settings, list_entangled, read_digests
 from .table import RUNS, Table
-from .trials import list_trials
 
 MATRIX = "matrix.json"
 SUMMARY = "summary.json"
-ISOLATED = "isolated.json"
-"""For each setting that changed only together with others, whether any run depends on it."""
 FAILURES = "failures"
 """The subdirectory with the standard failures of a study that also searches with nemeses."""
 DEFAULT_ROOT = Path("chaos-sweeps")
@@ -196,20 +193,11 @@ def run_sweep(
 
     try:
         engine.run(remaining, store_run_and_report_progress)
-        if repeats := list_repeats(matrix, table):
+        if repeats := list_missing_repeats(matrix, table):
             progress.total = count_planned_runs(matrix, table)
-            rows, done = {row.name: row for row in matrix.rows}, table.get_identifiers_of_finished_runs()
-            specs = (
-                (at, cell_spec(matrix, rows[at.row], at.nemesis, at.seed)) for at in repeats if at not in done
-            )
-            engine.run(specs, store_run_and_report_progress)
-        if not engine.stop_reason and _needs_isolation(folder, matrix, table):
-            silent = Engine(executor, budget=engine.budget)
-            found = isolate_settings(matrix, _read_digests(matrix, table), silent, report_extra_run)
-            if not silent.stop_reason or len(found) == len(
-                list_entangled(matrix, _read_digests(matrix, table))
-            ):
-                write_atomically(folder / ISOLATED, store.encode_pretty_json(found))
+            engine.run(repeats, store_run_and_report_progress)
+        if not engine.stop_reason:
+            run_isolation(folder, matrix, table, Engine(executor, budget=engine.budget), report_extra_run)
         if not start_errors:  # They name the logs of their runs.
             pruner.delete_unfinished_runs(folder / RUNS)
         table.flush()
@@ -225,39 +213,6 @@ def run_sweep(
         ) from None
 
 
-def list_repeats(matrix: Matrix, table: Table) -> list[RunCoordinates]:
-    """Return the further runs of the failures under which the first runs of the rows differ."""
-    seeds = range(matrix.seed + matrix.seeds, matrix.seed + (matrix.repeats or 0))
-    if not seeds:
-        return []
-    first = summarize_cells(matrix, (line for line in table.read_rows() if line["seed"] < seeds.start))
-    trials = [trial for trial in list_trials(matrix, first) if trial.differs]
-    return [RunCoordinates(c.row, c.nemesis, seed) for trial in trials for seed in seeds for c in trial.cells]
-
-
-def count_planned_runs(matrix: Matrix, table: Table) -> int:
-    return len(matrix.rows) * len(matrix.nemeses) * matrix.seeds + len(list_repeats(matrix, table))
-
-
-def _read_digests(matrix: Matrix, table: Table) -> Digests:
-    return read_digests(matrix, table.read_rows())
-
-
-def _needs_isolation(folder: Path, matrix: Matrix, table: Table) -> bool:
-    is_open = matrix.repeats and not (folder / ISOLATED).exists()
-    return bool(is_open and list_entangled(matrix, _read_digests(matrix, table)))
-
-
-def read_untested(folder: Path, matrix: Matrix) -> dict[str, str]:
-    """Return the changed settings on which no run of the sweep depends, each with the reason."""
-    path = folder / ISOLATED
-    try:
-        isolated = msgspec.json.decode(path.read_bytes(), type=dict[str, bool]) if path.exists() else {}
-    except (OSError, msgspec.MsgspecError):
-        raise UserError(f"{path} is damaged: delete it to repeat those runs") from None
-    return find_untested(matrix, _read_digests(matrix, Table(folder)), isolated)
-
-
 def describe_unfinished_sweep(
     folder: Path, cells: list[Cell], reason: str = "interrupted", command: str = RESUME_COMMAND
 ) -> str | None:
@@ -267,7 +222,7 @@ def describe_unfinished_sweep(
     asked = matrix.seeds * len(cells)
     if matrix.repeats:
         table = Table(folder)
-        asked = count_planned_runs(matrix, table) + _needs_isolation(folder, matrix, table)
+        asked = count_planned_runs(matrix, table) + needs_isolation(folder, matrix, table)
     return (
         f"{reason}: {done} of {asked} runs are done: {format_sweep_resume_instructions(folder, command)}"
         if done < asked

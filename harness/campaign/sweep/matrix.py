@@ -125,7 +125,7 @@ def cell_spec(matrix: Matrix, row: Row, nemesis: str, seed: int) -> Spec:
     if matrix.failures:
         failures = matrix.failures[row.name]
         failure = next((each for each in failures if each.name == nemesis), failures[0])
-        test = apply_failure(test, failure)
+        test = apply_failure(test, failure, is_compared=bool(matrix.repeats))
     if matrix.repeats:
         timed = [name for name in failure.settings if name.endswith(".at.ms") and name in test.settings]
         test = delay_faults(test, seed - matrix.seed, timed)
@@ -317,7 +317,8 @@ def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], row_failures: Se
     duration_ms = None if duration is None else parse_duration_ms(str(duration), FAILURE_DURATION)
     options = parse_test_options(list_test_options(given), Matrix)
     matrix = msgspec.structs.replace(matrix, rows=matrix.rows or (Row(name=name_configuration(matrix)),))
-    matrix = drop_unmodelled(matrix)
+    options |= {"settings": matrix.settings}
+    matrix = drop_unmodelled(msgspec.structs.replace(matrix, **choose_options(options, matrix.rows)))
     matrix = _fit_failure(matrix, options | {"settings": matrix.settings}, str(given[FAILURE]))
     specs = [cell_spec(matrix, row, NO_FAULTS, matrix.seed) for row in matrix.rows]
 
@@ -350,13 +351,10 @@ def _schedule_failure(matrix: Matrix, given: Mapping[str, Any], row_failures: Se
 
 
 def _fit_failure(matrix: Matrix, given: Mapping[str, Any], name: str) -> Matrix:
-    """Return the matrix with the system and the workload that use its settings, or else with others that have
-    the failure. What is `given` stays.
-    """
-    chosen = msgspec.structs.replace(matrix, **choose_options(given, matrix.rows))
+    """Return the matrix with a system and a workload that have the failure. What is `given` stays."""
 
     def list_candidates() -> Iterator[Matrix]:
-        yield chosen
+        yield matrix
         for system in (matrix.system,) if "system" in given else BUNDLED_SYSTEMS:
             fitted = {"system": system} | choose_options({**given, "system": system}, matrix.rows)
             for workload in () if "workload" in given else FAILURE_WORKLOADS:
@@ -372,7 +370,7 @@ def _fit_failure(matrix: Matrix, given: Mapping[str, Any], name: str) -> Matrix:
                         registry.load("systems", spec.system).choose_study_workload(()) == spec.workload
                     )
                     return msgspec.structs.replace(candidate, workload=own) if own and is_usual else candidate
-    return chosen
+    return matrix
 
 
 def list_test_options(given: Mapping[str, Any]) -> dict[str, Any]:

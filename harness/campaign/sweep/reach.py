@@ -7,7 +7,8 @@ same, the runs never reached what it controls, as when no record is as large as 
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Any
 
 from msgspec.structs import replace
@@ -26,14 +27,27 @@ from .matrix import NO_FAULTS, Matrix, Row, cell_spec
 UNREACHED = "every run has the same history with either value"
 UNEXAMINED = "the study ended before it could tell whether any run depends on it"
 
-Digests = Mapping[tuple[str, str], str | None]
-"""The hash of the first history of each row under each failure."""
+MAX_PAIRED_ROWS = 50
+"""With more rows, each is compared only with the first."""
+
+Digests = Mapping[tuple[str, str], Sequence[str]]
+"""What identifies each run of a row under a failure, without the repetitions."""
 
 
-def read_digests(matrix: Matrix, lines: Iterator[Mapping[str, Any]]) -> Digests:
-    """Return the digests in the rows of a results table."""
-    first = (line for line in lines if line["seed"] == matrix.seed)
-    return {(line["row"], line["nemesis"]): line.get("history_digest") for line in first}
+def read_digests(matrix: Matrix, lines: Iterable[Mapping[str, Any]]) -> Digests:
+    """Return the digests in the rows of a results table, or none unless every run has one."""
+    digests: dict[tuple[str, str], list[str]] = {}
+    for line in lines:
+        if line["seed"] < matrix.seed + matrix.seeds and line.get("history_digest"):
+            digest = _identify(line["history_digest"], line["anomalies"])
+            digests.setdefault((line["row"], line["nemesis"]), []).append(digest)
+    is_complete = sum(map(len, digests.values())) == len(matrix.rows) * len(matrix.nemeses) * matrix.seeds
+    return digests if is_complete else {}
+
+
+def _identify(history_digest: str | None, anomalies: Iterable[str]) -> str:
+    # A setting of a checker changes only what it finds in the same history.
+    return " ".join([str(history_digest), *sorted(set(anomalies))])
 
 
 def find_untested(matrix: Matrix, digests: Digests, isolated: Mapping[str, bool]) -> dict[str, str]:
@@ -51,10 +65,10 @@ def find_untested(matrix: Matrix, digests: Digests, isolated: Mapping[str, bool]
 
 def _examine_rows(matrix: Matrix, digests: Digests) -> dict[str, bool | None]:
     """Return whether the histories depend on each changed setting, or None if it never changed alone."""
-    if matrix.answer or not registry.is_simulated(matrix.backend):
+    if matrix.answer or not digests or not registry.is_simulated(matrix.backend):
         return {}
-    if len(digests) < len(matrix.rows) * len(matrix.nemeses) or not all(digests.values()):
-        return {}
+    rows = {row.name: row for row in matrix.rows}
+    resolve = cache(lambda name: _resolve_settings(matrix, rows[name]))
 
     reached: dict[str, bool | None] = {}
     for first, second in _list_pairs(matrix):
@@ -62,7 +76,8 @@ def _examine_rows(matrix: Matrix, digests: Digests) -> dict[str, bool | None]:
         is_same = all(
             digests[first.name, column] == digests[second.name, column] for column in matrix.nemeses
         )
-        if is_same and _are_equivalent(matrix, first, second):
+        # Rows can spell the same values differently, as `acks=all` and `acks=-1` do.
+        if is_same and resolve(first.name) == resolve(second.name):
             continue
         is_alone = len(changed) == 1 and (first.bugs, first.changes) == (second.bugs, second.changes)
         for name in changed:
@@ -74,7 +89,8 @@ def _examine_rows(matrix: Matrix, digests: Digests) -> dict[str, bool | None]:
 
 
 def _list_pairs(matrix: Matrix) -> Iterator[tuple[Row, Row]]:
-    return itertools.combinations(matrix.rows, 2)
+    pairs = itertools.combinations(matrix.rows, 2)
+    return pairs if len(matrix.rows) <= MAX_PAIRED_ROWS else itertools.islice(pairs, len(matrix.rows) - 1)
 
 
 def _list_changed(first: Row, second: Row) -> list[str]:
@@ -84,16 +100,13 @@ def _list_changed(first: Row, second: Row) -> list[str]:
     return [name for name in {**first.settings, **second.settings} if read(first, name) != read(second, name)]
 
 
-def _are_equivalent(matrix: Matrix, first: Row, second: Row) -> bool:
-    """Return True if the rows only spell the same values differently, as `acks=all` and `acks=-1` do."""
-    columns = {cell_spec(matrix, first, column, matrix.seed).workload: column for column in matrix.nemeses}
-
-    def resolve(row: Row) -> list[Mapping[str, Any]]:
-        return [
-            resolve_plan(cell_spec(matrix, row, each, matrix.seed)).spec.config for each in columns.values()
-        ]
-
-    return resolve(first) == resolve(second)
+def _resolve_settings(matrix: Matrix, row: Row) -> list[Mapping[str, Any]]:
+    """Return the values of all settings, for each workload of the study."""
+    by_workload: dict[str, Spec] = {}
+    for column in matrix.nemeses:
+        spec = cell_spec(matrix, row, column, matrix.seed)
+        by_workload.setdefault(spec.workload, spec)
+    return [resolve_plan(spec).spec.config for spec in by_workload.values()]
 
 
 def _explain_ignored(matrix: Matrix, name: str) -> str:
@@ -163,7 +176,9 @@ def _isolate(
                 yield None, spec
                 while not finished:
                     yield None
-                matters = finished.pop().history_digest != digests[base.name, column]
+                run = finished.pop()
+                digest = _identify(run.history_digest, (each.name for each in run.anomalies))
+                matters = digest != digests[base.name, column][0]
             if matters and len(group) > 1:
                 groups += [[name] for name in group]
             elif matters:

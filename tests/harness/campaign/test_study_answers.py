@@ -209,6 +209,14 @@ def test_a_stop_beyond_the_fault_of_20_seconds_does_not_end_with_it(seconds, tex
     assert compare(killed=[struck(seconds, until_healed=True)]).table[0][1] == f"writes stop {text}"
 
 
+def test_a_stop_that_no_probe_saw_is_not_called_none():
+    line = struck()
+    writes = Outage(downtime=Downtime(0, 19, False))
+    faults = (msgspec.structs.replace(line.impact.faults[0], writes=writes),)
+    line = msgspec.structs.replace(line, impact=msgspec.structs.replace(line.impact, faults=faults))
+    assert compare(killed=[line]).table[0][1] == "writes may stop for up to 19 s"
+
+
 def test_an_inconclusive_row_is_never_called_safe():
     unknown = struck(verdict=Verdict.UNKNOWN, reason="nothing was read back")
     comparison = compare(killed=[struck(lost=5), unknown])

@@ -1,0 +1,79 @@
+"""The runs of a study that depend on its first ones: the repetitions of what differs, and the runs that
+isolate a setting.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from ...api.errors import UserError
+from ...api.spec import Spec
+from ...files.atomic_write import write_atomically
+from ...run.stored import store
+from ..engine import Engine
+from ..runs import RunLine
+from .cells import summarize_cells
+from .matrix import Matrix, RunCoordinates, cell_spec
+from .reach import find_untested, isolate_settings, list_entangled, read_digests
+from .table import Table
+from .trials import list_trials
+
+ISOLATED = "isolated.json"
+"""For each setting that changed only together with others, whether any run depends on it."""
+
+
+def count_planned_runs(matrix: Matrix, table: Table) -> int:
+    return len(matrix.rows) * len(matrix.nemeses) * matrix.seeds + len(_list_repeats(matrix, table))
+
+
+def list_missing_repeats(matrix: Matrix, table: Table) -> list[tuple[RunCoordinates, Spec]]:
+    rows, done = {row.name: row for row in matrix.rows}, table.get_identifiers_of_finished_runs()
+    missing = [place for place in _list_repeats(matrix, table) if place not in done]
+    return [(place, cell_spec(matrix, rows[place.row], place.nemesis, place.seed)) for place in missing]
+
+
+def _list_repeats(matrix: Matrix, table: Table) -> list[RunCoordinates]:
+    """Return the further runs of the failures under which the rows differ.
+
+    Only the first runs decide that, so that a resumed study makes the same runs.
+    """
+    seeds = range(matrix.seed + matrix.seeds, matrix.seed + (matrix.repeats or 0))
+    if not seeds:
+        return []
+    first = summarize_cells(matrix, (line for line in table.read_rows() if line["seed"] < seeds.start))
+    cells = [cell for trial in list_trials(matrix, first) if trial.differs for cell in trial.cells]
+    return [RunCoordinates(cell.row, cell.nemesis, seed) for cell in cells for seed in seeds]
+
+
+def needs_isolation(folder: Path, matrix: Matrix, table: Table) -> bool:
+    if not matrix.repeats or (folder / ISOLATED).exists():
+        return False
+    return bool(list_entangled(matrix, read_digests(matrix, table.read_rows())))
+
+
+def run_isolation(
+    folder: Path, matrix: Matrix, table: Table, engine: Engine, observe: Callable[[RunLine], None]
+) -> None:
+    """Find out on which of its settings a study depends, and store that unless the engine stops early."""
+    if not needs_isolation(folder, matrix, table):
+        return
+    digests = read_digests(matrix, table.read_rows())
+    found = isolate_settings(matrix, digests, engine, observe)
+    if found.keys() >= set(list_entangled(matrix, digests)):
+        try:
+            write_atomically(folder / ISOLATED, store.encode_pretty_json(found))
+        except OSError as error:
+            raise UserError(f"cannot write {folder / ISOLATED}: {error.strerror}") from None
+
+
+def read_untested(folder: Path, matrix: Matrix) -> dict[str, str]:
+    """Return the changed settings on which no run of the sweep depends, each with the reason."""
+    path = folder / ISOLATED
+    try:
+        isolated = msgspec.json.decode(path.read_bytes(), type=dict[str, bool]) if path.exists() else {}
+    except (OSError, msgspec.MsgspecError):
+        raise UserError(f"{path} is damaged: delete it to repeat those runs") from None
+    return find_untested(matrix, read_digests(matrix, Table(folder).read_rows()), isolated)
