@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from ...reports.junit import STATUSES, Case
 from ...reports.tools.review import build_dry_run_account, build_review_account, format_review
@@ -26,6 +27,9 @@ def review_files(
     request: AuditRequest, against: str, series: SeriesOptions, *, verbose: bool, dry_run: bool
 ) -> int:
     """Print the review of the files in `request`, and return the exit code."""
+    # After a first review, `./*` also matches the directory of its runs.
+    paths = tuple(path for path in request.files.paths if Path(path).absolute() != series.out.absolute())
+    request = replace(request, files=replace(request.files, paths=paths))
     review, budget = Review(request, against), Budget(series.budget_s)
     if dry_run:
         result = review.conclude({})
@@ -52,11 +56,12 @@ def run_review(
     review: Review, out: Path, jobs: int | None, *, quiet: bool, budget: Budget | None = None
 ) -> ReviewResult:
     """Run the comparisons of a review under `out`, showing progress unless `quiet` is set."""
-    finished = {}
+    finished, is_cut_short = {}, False
     for key, plan in review.plans.items():
         _keep_out_of_git(out)
         finished[key] = results = run_comparison(plan.matrix, root=out, jobs=jobs, quiet=quiet, budget=budget)
-        if results.is_interrupted:
+        is_late = bool(budget and budget.is_exhausted and results.comparison.doubts)
+        if is_cut_short := results.is_interrupted or is_late:
             break
 
     studies = {
@@ -65,7 +70,7 @@ def run_review(
         )
         for key, each in finished.items()
     }
-    result = review.conclude(studies, interrupted=any(each.is_interrupted for each in finished.values()))
+    result = review.conclude(studies, interrupted=is_cut_short)
     for each in finished.values():
         write_study_page(each, build_review_account(result).headline)
     return result

@@ -108,7 +108,11 @@ def _answer(result: ReviewResult, comparison: Comparison) -> str:
     if not (result.exposures or any(change.status == "tested" for change in result.changes)):
         if accepted:
             return "each change that affects safety is accepted, so nothing was run"
-        what = "no setting that affects safety" if result.changes else "no setting that chaos reads"
+        what = (
+            "no setting that affects safety"
+            if result.changes or result.new_topics
+            else "no setting that chaos reads"
+        )
         return f"{what} differs from {result.against}, so nothing was run"
     is_accepted = accepted or any(each.after == "accepted" for each in result.exposures)
     answer = f"this change adds no loss and no risk{' beyond what is accepted' * bool(is_accepted)}"
@@ -209,7 +213,9 @@ def _list_inputs(result: ReviewResult, verbose: bool) -> Iterator[Line]:
         names = name_topics(_list_names(change for change in ignored if change.reason == reason), limit)
         yield Line("ignored", f"{names} ({reason or 'irrelevant to safety'})")
     edited = [path for path, state in result.files.items() if state == "changed"]
-    if edited and not (result.changes or result.exposures or result.unread or result.obstacle):
+    if edited and not (
+        result.changes or result.new_topics or result.exposures or result.unread or result.obstacle
+    ):
         yield Line(
             "ignored",
             f"{name_topics(edited, limit)} (only the layout, comments, or parts that chaos does not read)",
@@ -223,8 +229,6 @@ def _list_inputs(result: ReviewResult, verbose: bool) -> Iterator[Line]:
     for earlier in dict.fromkeys(result.new_topics.values()):
         names = name_topics(list(result.new_topics), limit)
         yield Line(result.members, f"new: {names}, compared with {earlier}, the weakest of {result.against}")
-    if result.removed_topics:
-        yield Line(result.members, f"no longer in the files: {name_topics(result.removed_topics, limit)}")
 
     yield from (Line("warning", text) for text in result.warnings)
     if result.studies or result.exposures:

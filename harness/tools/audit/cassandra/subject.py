@@ -110,7 +110,13 @@ class CassandraSubject(Subject):
         for each in (self, *self.list_other_groups()):
             limits = [test.limit for test in each.list_limits({})]
             tables |= describe_tables(self._files, each.configuration, each._cluster, each.topics, limits)
-        return Deployment(self.configuration, tables, list_lines(self._files), self.configuration.assumptions)
+        return Deployment(
+            self.configuration,
+            tables,
+            list_lines(self._files),
+            self.configuration.assumptions,
+            self._files.keyspaces,
+        )
 
     def list_group_settings(self) -> dict[str, str]:
         return self._get_values((REPLICATION, name_grace_setting(self.configuration)))

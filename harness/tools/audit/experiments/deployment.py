@@ -74,6 +74,7 @@ class Deployment(NamedTuple):
     lines: Mapping[Line, Sequence[Value]]
     """The assignments of the files. One that a value of `topics` stands for has the use `run`."""
     assumptions: tuple[str, ...] = ()
+    keyspaces: Collection[str] = ()
     places: Mapping[Origin, bytes] = {}
     """A digest of the text at each unresolved place."""
 

@@ -56,6 +56,8 @@ class Pair(NamedTuple):
     before: Topic
     after: Topic
     edits: Mapping[str, Edit]
+    is_new: bool
+    """True if `before` is another topic."""
 
 
 def pair_topics(before: Deployment, after: Deployment) -> Iterator[Pair]:
@@ -65,7 +67,7 @@ def pair_topics(before: Deployment, after: Deployment) -> Iterator[Pair]:
         old = before.topics.get(name, weakest)
         values = ((key, old.values[key], value) for key, value in new.values.items() if key in old.values)
         edits = {key: Edit(a, b) for key, a, b in values if (a.digest or a.text) != (b.digest or b.text)}
-        yield Pair(name, old, new, edits)
+        yield Pair(name, old, new, edits, bool(name) and not {name, ""} & before.topics.keys())
 
 
 def describe_edit(edit: Edit, others: Collection[str]) -> Change:
@@ -115,6 +117,19 @@ def compare_lines(before: Deployment, after: Deployment) -> Iterator[Change]:
             removed=None if now else gone[0].origin,
             topics=(line.topic,) if line.topic else (),
         )
+
+
+def list_removed_topics(before: Deployment, after: Deployment) -> Iterator[Change]:
+    """Yield the topics that the files no longer have. An operator deletes those, or they get the defaults."""
+    # Without any topic, `pair_topics` has compared the weakest one with the defaults.
+    for name in list(before.topics)["" in after.topics :]:
+        # A keyspace stands for its tables until it has some, and a name with a space for all unlisted topics.
+        if name and " " not in name and name not in after.topics and name not in after.keyspaces:
+            reason = "it is no longer in the files, so it may be deleted, or get the defaults"
+            origin = Origin(source="no file has it")
+            yield Change(
+                name=name, before="listed", after="removed", origin=origin, status="not-tested", reason=reason
+            )
 
 
 def compare_places(before: Deployment, after: Deployment) -> list[Unresolved]:

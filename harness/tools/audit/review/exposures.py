@@ -54,7 +54,10 @@ def compare_risks(pair: Pair) -> Iterator[Exposure]:
 
 
 def compare_limits(pair: Pair, needs: Mapping[str, Need], accepted: Collection[str]) -> Iterator[Exposure]:
-    """A shorter limit fails if data is lost beyond it, unless it allows the absence that the user needs."""
+    """A shorter limit fails if data is lost beyond it, unless it allows the absence that the user needs.
+
+    That of a new topic takes nothing from any data, so it only has to allow that absence.
+    """
     old, new = _index(pair.before.limits), _index(pair.after.limits)
     expiries = tuple(name for name, edit in pair.edits.items() if edit.after.use == "limit")
     for key in {**new, **old}:
@@ -78,7 +81,7 @@ def compare_limits(pair: Pair, needs: Mapping[str, Need], accepted: Collection[s
             kind="limit",
             name=shorter.name,
             is_worse=is_worse,
-            fails=is_worse and (is_unmet or (loses and not is_given)),
+            fails=is_worse and (is_unmet or (loses and not is_given and not pair.is_new)),
             before=_format_amount(was),
             after=_format_amount(now),
             problem=shorter.consequence,

@@ -27,6 +27,7 @@ from .changes import (
     compare_places,
     describe_edit,
     list_new_warnings,
+    list_removed_topics,
     pair_topics,
 )
 from .exposures import Exposure, compare_limits, compare_risks
@@ -72,7 +73,6 @@ class ReviewResult(msgspec.Struct, frozen=True, kw_only=True):
     """The deleted configuration files beside the inputs that were not read."""
     new_topics: Mapping[str, str] = {}
     """For each new topic or table, the earlier one with which it is compared."""
-    removed_topics: tuple[str, ...] = ()
     members: str = "topics"
     """The product's word for those."""
     assumptions: tuple[str, ...] = ()
@@ -172,7 +172,6 @@ class Review:
             new_topics={
                 n: next(iter(before.topics)) for n in after.topics if is_named and n not in before.topics
             },
-            removed_topics=tuple(name for name in before.topics if name and name not in after.topics),
             members=find_product_of(after.configuration).members,
             assumptions=after.assumptions,
             warnings=tuple(list_new_warnings(before, after)),
@@ -259,7 +258,7 @@ class Review:
     def _list_other_changes(self, before: Deployment, after: Deployment) -> list[Change]:
         modelled = {change.name for case in self._cases for change in case.changes.values()}
         found = []
-        for change in compare_lines(before, after):
+        for change in (*compare_lines(before, after), *list_removed_topics(before, after)):
             if change.status == "ignored" and change.name in modelled:
                 continue
             if change.status == "not-tested":

@@ -391,3 +391,22 @@ def test_a_keyspace_without_a_commit_log_needs_no_long_run():
     after = before.replace("3};", "3} AND durable_writes = false;")
     (plan,) = prepare({"schema.cql": before}, {"schema.cql": after}).plans.values()
     assert max(each.time_limit_ms for own in plan.matrix.failures.values() for each in own) < 300_000
+
+
+@pytest.mark.parametrize(("retention", "verdict"), [(7_200_000, "valid"), (60_000, "invalid")])
+def test_a_new_topic_only_has_to_allow_the_needed_absence(retention, verdict):
+    before = TOPIC.format("orders", 3, "")
+    after = before + TOPIC.format("new", 3, f"retention.ms: {retention}")
+    assert conclude(prepare({"t.yaml": before}, {"t.yaml": after})).verdict == verdict
+
+
+@pytest.mark.parametrize(("accepted", "verdict"), [((), "unknown"), (("bills=removed",), "valid")])
+def test_a_removed_topic_must_be_accepted(accepted, verdict):
+    after = TOPIC.format("orders", 3, "")
+    review = prepare({"t.yaml": after + TOPIC.format("bills", 3, "")}, {"t.yaml": after}, accepted=accepted)
+    assert conclude(review).verdict == verdict
+
+
+def test_the_first_table_of_a_keyspace_removes_nothing():
+    after = SCHEMA.format("comment = ''")
+    assert conclude(prepare({"schema.cql": after.splitlines()[0]}, {"schema.cql": after})).verdict == "valid"

@@ -204,3 +204,13 @@ def test_an_incomplete_clone_is_told_what_to_fetch(repository, monkeypatch, opti
     repository.git("clone", "--quiet", option, Path.cwd().as_uri(), "../clone")
     monkeypatch.chdir("../clone")
     assert advice in reject(*FILES, "--against", "HEAD~1")
+
+
+def test_the_runs_of_a_review_stay_out_of_git_and_of_the_next_review(repository):
+    repository.commit(FILES)
+    repository.write({"producer.properties": "acks=1"})
+    done = invoke("audit", *FILES, "--against", "main", "--budget", "1ms", "--jobs", "1")
+    assert done.exit_code == 3 and "ended before all its runs" in done.stdout
+    assert repository.git("status", "--short") == "M producer.properties"
+    assert "ended before all its runs" in next(Path("chaos-audits").glob("*/*.html")).read_text()
+    assert list_changes(*Path().glob("[!.]*")) == {"acks": ("all", "1")}
