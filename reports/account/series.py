@@ -32,7 +32,6 @@ from ..impact import describe_worst, list_time_caveats
 from ..tested import describe_faults_reads_and_load
 from .build import build_account
 from .failed_runs import build_seed_table, explain_run, read_stored_run
-from .faults import build_fault_table
 from .limits import LimitRow, describe_reading
 from .model import Account, FaultTable, Table
 from .outcome import Answer, apply_decision, sort_readings
@@ -64,18 +63,19 @@ def build_series_account(
     scenarios = describe_omitted_scenarios(run.tested for run in runs if run.tested)
 
     failures = msgspec.to_builtins(list_failed_runs(runs, decision))
-    unfinished = sum(own.outcome != "passed" for own in decisions)
-    table = build_seed_table(failures, unfinished)
+    table = build_seed_table(failures, sum(own.outcome != "passed" for own in decisions))
     first = explain_run(failures[0], verbose=verbose) if failures else None
     costliest = max(runs, key=_rank_cost, default=None)
-    sample = _read_account(costliest)
+    sample = _read_account(costliest, verbose)
 
+    impacts = [run.impact for run in runs if run.impact]
     totals = list_checklist_totals(run.tested for run in runs if run.tested)
     checklist = Table(("scenario", "runs"), totals) if totals else None
     notes = [
         *(line for line in (first.lines if first else ()) if not line.is_command),
         *_list_other_signatures(failures),
         *_list_measures(runs, verbose),
+        Line("all runs", describe_worst(impacts) if verbose or not (table or checklist or sample) else ""),
         *(_list_statistics(runs, tally) if verbose else ()),
         *([line for line in sample.notes if line.label == "system"] if sample else ()),
         *(Line("system", model) for model in models if not sample),
@@ -92,7 +92,9 @@ def build_series_account(
         reasons=(*answer.reasons, *([Line("seeds", omitted)] if omitted else ())),
         tables=tuple(filter(None, (table, checklist))),
         failure=first.failure if first else None,
-        faults=None if table or checklist else _build_costliest_table(costliest, len(runs), verbose),
+        faults=None
+        if table or checklist
+        else _name_seed(sample.faults if sample else None, costliest, len(runs)),
         notes=tuple(line for line in notes if line.text),
         advice=tuple(list_advice_of_series(runs)),
         next_steps=tuple(commands or _list_next_steps(runs, decision, sample)),
@@ -178,16 +180,16 @@ def _rank_cost(run: RunLine) -> tuple[int, float]:
     return impact.loss.largest if impact.loss else 0, impact.longest_outage_s or 0
 
 
-def _build_costliest_table(run: RunLine | None, runs: int, verbose: bool) -> FaultTable | None:
-    if run is None or not run.impact or not (table := build_fault_table(run.impact, verbose=verbose)):
-        return None
-    origin = f"These are the faults of seed {run.seed}, which cost the most." * (runs > 1)
+def _name_seed(table: FaultTable | None, run: RunLine | None, runs: int) -> FaultTable | None:
+    if table is None or run is None or runs == 1:
+        return table
+    origin = f"These are the faults of seed {run.seed}, which cost the most."
     return replace(table, footnote=f"{origin} {table.footnote}".strip())
 
 
-def _read_account(run: RunLine | None) -> Account | None:
+def _read_account(run: RunLine | None, verbose: bool) -> Account | None:
     stored = read_stored_run(run.dir) if run else None
-    return build_account(*stored) if stored else None
+    return build_account(*stored, verbose=verbose) if stored else None
 
 
 def _list_other_signatures(failures: Sequence[Mapping[str, object]]) -> Iterator[Line]:
@@ -202,7 +204,7 @@ def _list_other_signatures(failures: Sequence[Mapping[str, object]]) -> Iterator
 
 
 def _list_measures(runs: Sequence[RunLine], verbose: bool) -> Iterator[Line]:
-    """Yield what all runs left untested, and what limits their times. `verbose` adds their totals."""
+    """Yield what all runs left untested, and what limits their times."""
     tested = [run.tested for run in runs if run.tested is not None]
     failovers = [one.failovers for one in tested if one.failovers]
     total = Tested(
@@ -220,8 +222,6 @@ def _list_measures(runs: Sequence[RunLine], verbose: bool) -> Iterator[Line]:
     )
 
     impacts = [run.impact for run in runs if run.impact]
-    if verbose:
-        yield Line("all runs", describe_worst(impacts))
     if impacts:
         busiest = max(impacts, key=lambda impact: impact.cpu_wait_share or 0)
         yield from (Line(*each) for each in list_time_caveats(busiest))
@@ -246,15 +246,13 @@ def _list_statistics(runs: Sequence[RunLine], tally: Tally) -> Iterator[Line]:
 
 def _list_next_steps(runs: Sequence[RunLine], decision: Decision, sample: Account | None) -> Iterator[Line]:
     """Yield what to do after a series in which no single run has failed."""
-    if kept := next((run.dir for run in runs if run.dir and Path(run.dir).is_dir()), None):
-        yield Line(
-            "next",
-            f"list the runs: chaos runs {shlex.quote(shorten_path(Path(kept).parent))}",
-            is_command=True,
-        )
-    if decision.outcome != "passed":
-        return
-    if not any(run.tested is None or run.tested.faults for run in runs):
-        yield Line("next", "these runs had no faults: add --nemesis any")
-    elif sample and sample.verdict == "valid":
-        yield from (line for line in sample.next_steps if line.is_command)
+    kept = next((run.dir for run in runs if run.dir and Path(run.dir).is_dir()), None)
+    if kept and (decision.findings or decision.outcome != "passed"):
+        command = shlex.join(["chaos", "runs", shorten_path(Path(kept).parent)])
+        yield Line("next", f"list the runs: {command}", is_command=True)
+    elif decision.outcome == "passed":
+        if any(run.tested is None or run.tested.faults for run in runs):
+            yield Line("next", f"try other seeds: continue with --seed {runs[-1].seed + 1}")
+        else:
+            yield Line("next", "these runs had no faults: add --nemesis any")
+        yield from (line for line in (sample.next_steps if sample else ()) if line.is_command)

@@ -2,12 +2,20 @@
 
 import json
 import shlex
+import shutil
 from pathlib import Path
 from typing import NamedTuple
 from xml.etree import ElementTree
 
 import pytest
+from msgspec.structs import replace
 
+from chaos_harness.harness.campaign.conditions import GateTest
+from chaos_harness.harness.cli import app
+from chaos_harness.harness.cli import test as test_command
+from chaos_harness.harness.run.outcome import load_stored_run_outcome
+from chaos_harness.harness.run.stored.repro import format_repro_command
+from chaos_harness.harness.tools.app.front_end import build_app_test
 from tests.command_line import invoke
 
 STORE = {"system": "quorum", "workload": "write-once", "time-limit": 3, "rate": 10, "schedule": "pause.json"}
@@ -170,3 +178,34 @@ def test_another_question_replaces_the_stored_expectation(chaos):
     assert "lost-write" in read_pytest(chaos.replay, "chaos-runs/latest", expect=["-"])
     # The test that `chaos shrink` exports is such a text, and must fail until the bug is fixed.
     assert "lost-write" in read_pytest(chaos.replay, Path("chaos-runs/latest/spec.json").read_text())
+
+
+def test_the_command_of_an_application_has_its_expected_anomalies(monkeypatch):
+    given = {"input": "a", "output": "b", "expect": ["may doubled-output"], "max-loss": 5, "on": "sim"}
+    given["settings"] = {"app.promise": "at-least-once"}
+    spec = build_app_test("billing:main", given, GateTest()).test.to_run_spec()
+    repeated = []
+    monkeypatch.setattr(app, "run_single_seed", lambda again, *_, **__: repeated.append(again) or 0)
+    done = invoke(*shlex.split(format_repro_command(spec))[1:])
+    assert done.exit_code == 0, done.output
+    assert [(each.expected, each.limits, each.settings["app.promise"]) for each in repeated] == [
+        (("may doubled-output",), {"max-loss": "5"}, "at-least-once")
+    ]
+
+
+@pytest.mark.long
+def test_a_seed_with_two_runs_shows_the_one_that_failed(monkeypatch):
+    data = Path(__file__).parents[1] / "released/0.14/data"
+    copies = (shutil.copytree(data / name, Path("runs", name)) for name in ("bounded", "outage"))
+    passing, failing = map(load_stored_run_outcome, copies)
+    runs = iter([passing, failing])
+    monkeypatch.setattr(test_command, "execute_run_with_progress_line", lambda *_, **__: (next(runs), None))
+    monkeypatch.setattr(
+        test_command, "execute_both_ways", lambda spec, execute: replace(execute(spec), other=execute(spec))
+    )
+    # The outages are those of the second run, because the first one has no probes.
+    monkeypatch.setattr("chaos_harness.harness.campaign.runs.omits_probes", lambda spec: True)
+
+    done = invoke("test", *list_words({**STORE, "max-loss": 100, "max-outage": "1s"}))
+    assert (done.exit_code, done.stdout.partition(":")[0]) == (1, "failed")
+    assert Path("runs/latest").resolve().name == "outage"

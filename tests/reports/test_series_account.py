@@ -78,6 +78,12 @@ def test_the_last_line_has_the_words_that_scripts_read(runs, expect, limit, star
     assert text.split("\n")[-1].startswith(start)
 
 
+def test_an_interrupted_run_is_listed_only_if_it_has_failed():
+    calm, lossy = (msgspec.structs.replace(each, interrupted=True) for each in (run(1), run(1, LOST)))
+    assert (build([run(0), calm]).verdict, build([run(0), calm]).tables) == ("unknown", ())
+    assert build([run(0), lossy]).tables[0].rows == [("1", "lost-write")]
+
+
 def test_the_rarest_anomaly_decides_how_many_runs_confirm_a_fix():
     runs = [run(0, LOST), run(1, LOST, TWICE), *map(run, range(2, 20))]
     assert "after a fix, 41 runs without a failure" in format_account(build(runs, verbose=True))

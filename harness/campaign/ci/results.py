@@ -116,6 +116,8 @@ def list_failed_runs(runs: Sequence[RunLine], decision: Decision) -> list[Failed
 
     decided = zip(runs, decide_each(runs, decision), strict=True)
     unpassed = [(run, own) for run, own in decided if own.verdict is not Verdict.VALID]
+    # A run that is inconclusive because of Ctrl-C needs no explanation.
+    unpassed = [(run, own) for run, own in unpassed if own.verdict is Verdict.INVALID or not run.interrupted]
     failures = []
     for run, own in sorted(unpassed, key=lambda pair: rank(*pair), reverse=True)[:MAX_LISTED]:
         limits = tuple(each for each in own.limits.readings if each.verdict is own.verdict)

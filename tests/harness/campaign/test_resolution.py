@@ -32,7 +32,11 @@ from chaos_harness.harness.cli.group import chaos
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored.repro import format_repro_command
 from chaos_harness.harness.testing import python_api
-from chaos_harness.harness.testing.pytest_options import OptionWarning
+from chaos_harness.harness.testing.pytest_options import (
+    OptionWarning,
+    RunOptions,
+    report_defaults_and_warnings,
+)
 from chaos_harness.harness.testing.pytest_plugin import Chaos
 from chaos_harness.harness.tools.app.front_end import build_app_test
 from tests.seeds import examples
@@ -307,3 +311,11 @@ def test_reproduce_command_omits_the_implied_overtime(
         backend="local", nemesis="kill", time_limit_ms=time_limit_ms, settings={"overtime.ms": overtime_ms}
     )
     assert ("overtime.ms" in format_repro_command(spec)) == is_shown
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_warning_is_a_remark_if_warnings_are_errors():
+    remarks = []
+    resolution = build_test_from_user_options({"time-limit": 5, "max-outage": 30}, RunOptions())
+    report_defaults_and_warnings(resolution, remarks.append)
+    assert remarks == list(resolution.warnings) != []

@@ -106,3 +106,11 @@ def test_tests_that_differ_only_in_their_faults_share_one_probe_of_the_server(mo
     entry = '[[tests]]\nname = "{0} {1}"\nsystem = "store.toml"\nworkload = "{0}"\nnemesis = "{1}"\n'
     assert run_suite("".join(entry.format(*pair) for pair in pairs))[0] == 0
     assert [spec.workload for spec in probed] == ["register", "counter"]
+
+
+@pytest.mark.parametrize(("key", "option"), [("", 2), ("seed = 2\n", None)])
+def test_a_suite_with_known_bugs_takes_a_seed(key, option, tmp_path):
+    path = tmp_path / "chaos.toml"
+    path.write_text(f'{key}[[known-bugs]]\nsummary = "a crash"\n[[tests]]\nname = "a"\n')
+    loaded = load_suite(path, seed=option)
+    assert (loaded.tests[0].seed, loaded.known_bugs[0].summary) == (2, "a crash")
