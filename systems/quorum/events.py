@@ -376,7 +376,7 @@ class RingChanged(Event, tag="ring-changed"):
 
 
 class ReplicasPlaced(Event, tag="replicas-placed"):
-    """The replication of a ring that has data centers or racks, or whose replication factor was raised."""
+    """The replication of a ring that has data centers, or whose replication factor was raised."""
 
     about = "ring"
     minor = True

@@ -186,8 +186,7 @@ class Membership:
             coming={name: [m.tokens, m.weight] for name, m in state.members_after_current_change.items()},
             dropped=dropped,
         ).emit(self._env)
-        # Without this event, the selectors assume that every node is in the default rack.
-        if state.copies or self._replication.datacenters or self._replication.locations:
+        if state.copies or self._replication.datacenters:
             placed = self.placement.replication
             ReplicasPlaced(placed.factor, placed.datacenters, placed.locations).emit(self._env)
 
