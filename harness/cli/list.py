@@ -169,7 +169,9 @@ def _list_overview_rows(usable: Mapping[registry.Group, Mapping[str, str]]) -> I
             title: _abbreviate(title, [*rows]) for title, rows in group_by_purpose(usable["nemeses"]).items()
         },
         # A workload chooses its checkers, so only those of plugins are worth a row.
-        "--checker": {OTHER: [name for name in usable["checkers"] if not _is_bundled(name)]},
+        "--checker": {
+            OTHER: [name for name in usable["checkers"] if not registry.is_bundled("checkers", name)]
+        },
         "--on": {"Where nodes run": [*usable["backends"]]},
     }
     for option, groups in options.items():
@@ -182,10 +184,6 @@ def _abbreviate(title: str, names: list[str]) -> list[str]:
         return names
     *common, last = names[:COMMON_NEMESES]
     return [*common, f"{last} and {len(names) - COMMON_NEMESES} more"]
-
-
-def _is_bundled(checker: str) -> bool:
-    return type(registry.load("checkers", checker)).__module__.startswith("chaos_harness.")
 
 
 def _print_nemeses(given: Mapping[str, str], as_json: bool, show_all: bool) -> None:
