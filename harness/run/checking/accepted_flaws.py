@@ -39,6 +39,7 @@ def waive_flaws(
 
 def _is_waived(anomaly: Anomaly, accepted: Collection[str]) -> bool:
     flaw = anomaly.flaw
+    # A suspected or contested flaw may stand in for a new bug, which accepting it would hide.
     if not flaw or not flaw.proven or flaw.contested:
         return False
     return all(is_accepted(f"{FLAW}:{name}", accepted) for name in flaw.names)
@@ -51,6 +52,7 @@ def _waive(result: Result, accepted: Collection[str], reason: str | None) -> Res
         for anomaly in result.anomalies
     )
     result = replace(result, anomalies=anomalies)
+    # A checker that was inconclusive must not become `valid` because another one's anomaly is waived.
     if result.verdict is not Verdict.INVALID or list_violations([result]):
         return result
     if reason:

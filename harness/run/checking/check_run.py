@@ -69,6 +69,7 @@ def check_and_explain(
     # A stored run lacks the settings that later releases have added.
     config = fill_default_settings(system, spec.config)
 
+    # A nemesis that scheduled nothing has tested nothing, whereas `--nemesis none` is a control run.
     has_nemesis = scheduled > 0 or spec.nemesis != "none"
     checked = compute_verdict(
         history,
@@ -105,6 +106,7 @@ def check_and_explain(
     # Find what the settings permit besides these anomalies, and what the faults cost.
     not_shown = impact = None
     unread_because = _list_unread_causes(recording, spec.accept)
+    # "It did not happen in this run" would read as evidence, although nothing happened at all.
     if checked.ops["ok"]:
         found = {anomaly.name for result in results for anomaly in result.anomalies}
         with explaining(warnings):

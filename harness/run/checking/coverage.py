@@ -45,6 +45,7 @@ def explain_few_successes(history: History) -> list[str]:
     if successes.total() < MIN_SUCCESSFUL_OPERATIONS:
         out_of = f" of {attempts.total()}" if successes.total() < attempts.total() else ""
         return [f"only {successes.total()}{out_of} operations succeeded"]
+    # Many successful writes must not hide that no read ever worked, which leaves nothing to check.
     return [
         f"none of {count} '{f}' operations succeeded{_describe_last_operation_error(history, f)}"
         for f, count in sorted(attempts.items())
@@ -71,6 +72,7 @@ def explain_ineffective_faults(
     if not faults["bitten"]:
         reason = f"none of {faults['scheduled']} scheduled faults is known to have taken effect"
         return [Problem(reason, code="no-fault-effective")]
+    # A fault that no operation met has tested only the recovery of an idle cluster.
     if not faults["overlapping"]:
         return [Problem(f"no operation overlapped any of {faults['bitten']} faults", code="no-overlap")]
     return []

@@ -66,6 +66,7 @@ def review_stalls(
 ) -> Sequence[Failure]:
     """Return the failures, without blame for a stall that the clients' own reports can explain."""
     replies = (failure for failure in failures if failure.kind == IMPOSSIBLE_REPLY)
+    # A client that raised, or that rejects every reply, makes no progress although the server may.
     if any(problem.code == CLIENT_ERROR for problem in problems):
         change = {"doubt": "the client's exception may have caused that"}
     elif any(not (reply.may_be_symptom or is_accepted(reply.signature, accepted)) for reply in replies):

@@ -97,6 +97,7 @@ def count_overlapping_faults(windows: Sequence[FaultWindow], history: History) -
     is down for longer than its window, so a kill also counts if an operation failed while it was being
     confirmed, or overlaps the restart. A graceful stop also counts while the node shuts down.
     """
+    # This only saves a pass over the operations.
     if not windows:
         return 0
     operations = _OperationTimes(history)
@@ -169,6 +170,7 @@ def _fault_states(op: Op) -> frozenset[Any]:
         return frozenset((str(how), *map(str, link)) for link in op.value.get("links") or ())
     # A killed client is replaced at once, so it can be killed again.
     replaced = kind.leaves == "stopped" and any(str(name).startswith(CLIENT_HOST_PREFIX) for name in targets)
+    # A power loss or a wipe destroys data even at a node that is already down, so it is never redundant.
     if kind.leaves in ("stopped", "stalled") and not (kind.forgets or kind.changes_cluster or replaced):
         return frozenset((kind.leaves, str(target)) for target in targets)
     return frozenset()

@@ -87,6 +87,7 @@ def covers(pattern: str, signature: str) -> bool:
 
     # Remove the placeholders that the run's faults satisfy, so that only kinds of fault remain.
     needed.discard(ANY_FAULT if faults - {NO_FAULT} else NO_FAULT)
+    # A torn write is part of a power loss, and a trigger is part of its crash, so neither is a second fault.
     if sum(kind != TORN_WRITE and not _only_arms(kind) for kind in faults) > 1:
         needed.discard(SEVERAL)
 
@@ -261,6 +262,7 @@ def sign_results(
     faults = list_faults(history)
 
     def sign(anomaly: Anomaly) -> Anomaly:
+        # A failure has its own signature. Signing an allowed anomaly would turn it into a violation again.
         if anomaly.allowed or SIGNATURE in anomaly.data:
             return anomaly
         name = _name_anomaly(anomaly, workload)
@@ -274,6 +276,7 @@ def sign_results(
 
     def sign_all(result: Result) -> Result:
         result = replace(result, anomalies=tuple(map(sign, result.anomalies)))
+        # A checker that names no anomaly would otherwise count as waived.
         is_waived = result.anomalies and all(anomaly.allowed for anomaly in result.anomalies)
         return _waive(result) if is_waived else result
 

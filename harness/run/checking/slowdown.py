@@ -81,4 +81,5 @@ def _is_much_slower(before: list[float], after: list[float]) -> bool:
         return False
     usual_ms = median(before)
     fast_ms = sorted(after)[int(len(after) * MAX_FAST_SHARE)]
+    # The factor alone would flag 1 ms against 3 ms, and the increase alone any operation that is slow anyway.
     return fast_ms >= max(MIN_FACTOR * usual_ms, usual_ms + MIN_INCREASE_MS)

@@ -51,6 +51,7 @@ def review_blame(
     has_loss = any(anomaly.name == "lost-write" for result in results for anomaly in result.anomalies)
 
     def review(anomaly: Anomaly) -> Anomaly:
+        # Evidence outranks a stated guarantee, which could otherwise explain a proven bug of the server.
         if anomaly.blame is not Blame.SERVER or anomaly.proof or anomaly.flaw or anomaly.allowed:
             return anomaly
         costs = _list_costs(anomaly, history, config, driver)
@@ -142,4 +143,5 @@ def _is_covered(anomaly: Anomaly, config: Mapping[str, Any]) -> bool:
     is_durable = bool(get_stated(config, DURABILITY) or get_stated(config, REPLICATION))
     is_ordered = bool(get_stated(config, ISOLATION) or get_stated(config, ORDER))
     may_be_loss = bool({anomaly.name, *row.causes}.intersection(LOSS))
+    # No such setting covers a crash or a stall, and a stated order does not guarantee that writes survive.
     return anomaly.name not in CHECKERS and ((is_durable and may_be_loss) or (is_ordered and not row.writes))

@@ -24,6 +24,7 @@ def find_unseen_expiries(plan: Plan, events: Sequence[NodeEvent], history: Histo
         for absence in find_absences(history)
         for expiry in plan.topology.expiries
         if expiry.situation in plan.system.situations and expiry.party == absence.party
+        # The nemesis exceeds a limit by advancing the clocks, so another long fault need not expire anything.
         if expiry.after_ms is not None and min(absence.ms, advanced_ms) > expiry.after_ms
     ]
     if not exceeded:

@@ -57,6 +57,7 @@ def _is_proven(anomaly: Anomaly, history: History, final_reads: set[int]) -> boo
         return anomaly.allowed  # It claims no violation.
     if anomaly.name == "nonlinearizable" and anomaly.data.get("label") == "lost-write":
         return _is_key_settled(anomaly, history, final_reads)
+    # A value that no read has returned yet is lost only if a final read has looked for it.
     return not row.loss or anomaly.name in _OBSERVED_LOSSES or not final_reads.isdisjoint(anomaly.ops)
 
 

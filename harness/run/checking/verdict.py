@@ -76,6 +76,7 @@ def compute_verdict(
     """
     failures = review_stalls(failures, problems, accepted)
     findings = _Findings(failures, _list_problems(failures, problems, history), list(history.warnings))
+    # The log checker omits the standstills of a proven stall, which a doubtful one must not hide.
     has_stalled = any(failure.kind == STALL and not failure.doubt for failure in failures)
     context = replace(context, checkers=tuple(checkers), has_stalled=has_stalled)
 
@@ -170,6 +171,7 @@ def _run_checkers(
         normalized = normalize_history_for_checker(history, checker, context, findings.warnings)
         result = run_checker_safely(name, checker, normalized, context, findings.problems, findings.warnings)
         findings.results.append(result)
+        # If a recorder drops all values, every read agrees with every write, and the history would pass.
         if context.foreign and not findings.coverage_problems:
             findings.coverage_problems = find_missing_values(history, normalized)
 
@@ -241,6 +243,7 @@ def _assess_coverage(
     """Count the faults, and record why the run tested too little, unless a checker does (`is_checked`)."""
     windows = effective_spans(history)
     findings.faults = count_faults(history, windows, scheduled or 0)
+    # A Compose run has few operations by design, so the general rules would make it `unknown`.
     if is_checked:
         return
     findings.few_successes = explain_few_successes(history)
@@ -261,6 +264,7 @@ def _build_result(findings: _Findings, history: History, context: CheckContext, 
         caveats = [result.reason for result in results if result.reason is not None]
         reason = "; ".join(dict.fromkeys([*caveats, *findings.few_successes])) or None
 
+    # "No record was lost" would mislead if hardly any was written, or if the run has another reservation.
     held = findings.held if verdict is Verdict.VALID and not findings.few_successes else {}
     examined = count_examined(results[0]) if results else None
     return RunResult(
@@ -314,6 +318,7 @@ def _with_last_client_error(problem: Problem, history: History) -> Problem:
     if problem.code != RECOVERY_TIMEOUT:
         return problem
     completions = (operation.completion for operation in reversed(history.operations))
+    # An operation that the end of a phase has cut off says nothing about the cluster.
     last = next((c for c in completions if c is not None and c.error != PHASE_ENDED), None)
     if last is None or last.type == "ok":
         return problem
