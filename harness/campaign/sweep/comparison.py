@@ -34,7 +34,7 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     """`loss`, `anomaly`, `stop`, `failed`, `latency` or `measure`."""
     change: Literal["worse", "better", "differs", "unclear"]
     """How the second of two configurations compares with the first. `unclear` is a loss or an anomaly that
-    only some runs of one configuration showed.
+    only some runs of one configuration showed, or for which the others have no result.
     """
     texts: tuple[str, ...]
     """The effect in each configuration."""
@@ -179,13 +179,11 @@ def _write_answer(comparison: Comparison, trials: Sequence[Trial]) -> str:
         return _describe_trade_off(clear)
     if comparison.untested:
         return f"not tested: nothing that ran depends on {join_words([*comparison.untested])}"
-    if comparison.differences:
+    if comparison.differences and not comparison.doubts:
         first = comparison.differences[0]
         return f"unclear: in some runs, {name_row(first.worst)} {first.effect} {first.when}"
     if comparison.doubts:
-        return "unknown: some runs are missing or inconclusive, and the others show no " + (
-            "difference" if len(comparison.labels) > 1 else "harm"
-        )
+        return "unknown: some runs are missing or inconclusive"
 
     cells = [cell for trial in trials for cell in trial.cells]
     is_timed = any(trial.failure.is_timed for trial in trials) and all(

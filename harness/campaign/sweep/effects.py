@@ -12,6 +12,7 @@ from ...api.impact import END_TO_END
 from ...impact.client_waits import WAITING_PRODUCER, WAITS_FOR_SENDS
 from .cells import Cell
 from .figures import FAILED, IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
+from .matrix import SCHEDULE
 from .phrases import sort_anomalies
 
 MIN_SLOWDOWN_MS = 100
@@ -65,9 +66,10 @@ def list_effects(cell: Cell, *, is_timed: bool, is_calm: bool) -> list[Effect]:
     if is_timed:
         effects += [*_list_stops(cell), *_list_failed_requests(cell)]
         is_stopped = any(effect.harm is Harm.STOP for effect in effects)
-        if is_calm:
+        # A study of a single schedule has no run without a fault, so it takes the time outside its faults.
+        if is_calm or cell.nemesis == SCHEDULE:
             effects += _list_latencies(cell)
-        elif not is_stopped:
+        if not (is_calm or is_stopped):
             effects += _list_slowdowns(cell)
     if is_timed or is_calm:
         effects += _list_measures(cell)
@@ -186,7 +188,8 @@ def _list_slowdowns(cell: Cell) -> Iterator[Effect]:
         if usual and figure.low > max(SLOWDOWN * usual.high, MIN_SLOWDOWN_MS):
             label = f"{name} slows to {format_span(figure.low, figure.high, 'ms')}"
             action = f"has a higher {name} latency"
-            yield Effect(Harm.LATENCY, name, figure.low, figure.high, label, "no slowdown", action, action)
+            subject = name + IN_FAULTS
+            yield Effect(Harm.LATENCY, subject, figure.low, figure.high, label, "no slowdown", action, action)
 
 
 def _list_measures(cell: Cell) -> Iterator[Effect]:

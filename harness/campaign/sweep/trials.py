@@ -105,7 +105,7 @@ class Contrast:
             is_slight = worst.harm is Harm.FAILED and worst.high < MARGINS[Harm.FAILED][1]
             return 0 if is_slight or worst.harm >= Harm.LATENCY else worst.high
         if len(self.by_row) == 1:
-            return worst.high if worst.harm <= Harm.ANOMALY else 0
+            return 0
 
         if worst.kind == (Harm.STOP, "output") and self._may_lack_inputs():
             return 0
@@ -124,11 +124,10 @@ class Contrast:
 
     @property
     def is_unclear(self) -> bool:
-        """True for a loss or an anomaly in only some runs of a row, and in no run of another.
-
-        The ranges touch, so it is no difference. To call it the same would hide a loss.
+        """True for a loss or an anomaly in only some runs of a row, and in no run of another, or if
+        the other rows have no result. That is no difference, but to call it the same would hide a loss.
         """
-        return self.worst.harm <= Harm.ANOMALY and not self.gap and None in self.by_row.values()
+        return self.worst.harm <= Harm.ANOMALY and not self.gap and not self.is_shared
 
     def _may_lack_inputs(self) -> bool:
         """Return True if a stop of writes can explain a row's shorter stop of the output.

@@ -20,6 +20,7 @@ FAILURES = {
     "killed": make_failure("killed", "when it is killed", "kill", "b1", 20_000),
     "cut": make_failure("cut", "when it is cut off", "partition", "b1", 20_000),
     "both": make_failure("both", "when two are killed", "kill", "b1+b2", 20_000),
+    "schedule": make_failure("schedule", "under the schedule", "kill", "b1", 20_000),
     "calm": NO_FAULT,
     "zone": msgspec.structs.replace(
         make_failure("zone", "when zone a is lost", "kill", "rack(a)", 20_000), zone="a"
@@ -192,6 +193,11 @@ def test_a_consumers_pace_is_no_difference_in_the_time_from_input_to_result(ms, 
     assert ("end-to-end latency" in compare(calm=[take(ms), take(540)]).answer) is differs
 
 
+def test_a_single_schedule_compares_the_latency_outside_its_faults():
+    comparison = compare(schedule=[run(ms=6.2), run(ms=26.0)])
+    assert list_rows(comparison) == [("worse", "schedule", "send 6.2 ms", "send 26.0 ms")]
+
+
 def test_requests_that_fail_without_a_fault_are_shown():
     def fail(share):
         sends = Latency(operation="send", median_ms=1, p99_ms=1, samples=9, failed_share=share)
@@ -220,7 +226,8 @@ def test_a_stop_that_no_probe_saw_is_not_called_none():
 def test_an_inconclusive_row_is_never_called_safe():
     unknown = struck(verdict=Verdict.UNKNOWN, reason="nothing was read back")
     comparison = compare(killed=[struck(lost=5), unknown])
-    assert comparison.differences[0].texts == ("5 writes lost", "not known")
+    assert list_rows(comparison) == [("unclear", "killed", "5 writes lost", "not known")]
+    assert comparison.answer.startswith("unknown")
     assert "x=2 when it is killed is incomplete: nothing was read back" in comparison.doubts[0]
     assert comparison.table[0][-1] == "inconclusive" and not comparison.same
 
