@@ -127,10 +127,12 @@ DELIVERY_TIMEOUT = producer(
     ignored=(
         _PLAIN_IDEMPOTENT,
         Ignored(
+            "beyond op.timeout.ms, after which chaos gives up even on a producer that never does",
+            lambda usage: usage.config["delivery.timeout.ms"] >= int(INFINITE_MS),
+        ),
+        Ignored(
             "unless it is below op.timeout.ms, after which chaos gives up: raise op.timeout.ms",
-            lambda usage: (
-                usage.config["op.timeout.ms"] <= usage.config["delivery.timeout.ms"] < int(INFINITE_MS)
-            ),
+            lambda usage: usage.config["delivery.timeout.ms"] >= usage.config["op.timeout.ms"],
         ),
     ),
 )
