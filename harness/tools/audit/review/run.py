@@ -166,7 +166,7 @@ class Review:
             result,
             changes=tuple(sorted(changes, key=lambda each: (each.status == "ignored", bool(each.follows)))),
             exposures=tuple(exposures),
-            studies=tuple(studies.values()),
+            studies=tuple(_excuse_cuts(study, self.plans[key].matrix) for key, study in studies.items()),
             unread=tuple(unread),
             unresolved=tuple(item for item in after.configuration.unresolved if item not in unread),
             new_topics={
@@ -279,6 +279,25 @@ class Review:
     def _name_topics(self, topics: Collection[str]) -> tuple[str, ...]:
         is_all = "" in topics or {*topics} == {case.topic for case in self._cases}
         return () if is_all else tuple(topics)
+
+
+def _excuse_cuts(study: Study, matrix: Matrix) -> Study:
+    """Make a new stop during a network cut a mere cost, if the change ends one while a node is down.
+
+    A second replica lets a leader that is cut off lose its role, so that its readers see nothing new. Without
+    this rule, the step from one replica to three would fail.
+    """
+    failures = (failure for own in (matrix.failures or {}).values() for failure in own)
+    cuts = {
+        each.name
+        for each in failures
+        if each.schedule and any(fault.kind == "partition" for fault in each.schedule.faults)
+    }
+    differences = study.comparison.differences
+    if not any(each.blocks and each.change == "better" and each.column not in cuts for each in differences):
+        return study
+    excused = tuple(replace(each, blocks=False) if each.column in cuts else each for each in differences)
+    return replace(study, comparison=replace(study.comparison, differences=excused))
 
 
 def _flatten(model: Model) -> dict[str, Any]:

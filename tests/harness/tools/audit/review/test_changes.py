@@ -410,3 +410,19 @@ def test_a_removed_topic_must_be_accepted(accepted, verdict):
 def test_the_first_table_of_a_keyspace_removes_nothing():
     after = SCHEMA.format("comment = ''")
     assert conclude(prepare({"schema.cql": after.splitlines()[0]}, {"schema.cql": after})).verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("added", "ended", "verdict"),
+    [
+        ("leader cut off", "leader killed", "valid"),
+        ("leader killed", "leader cut off", "invalid"),
+        ("leader cut off", "follower cut off", "invalid"),
+    ],
+)
+def test_a_stop_during_a_cut_may_replace_one_while_a_node_is_down(added, ended, verdict):
+    differences = (
+        differ("stop", "worse", blocks=True, column=added),
+        differ("stop", "better", "old", blocks=True, column=ended),
+    )
+    assert conclude(prepare("", "replica.lag.time.max.ms=10000"), differences=differences).verdict == verdict
