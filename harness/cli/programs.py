@@ -11,6 +11,9 @@ from typing import Any, cast
 import click
 import msgspec
 
+from ...reports.account.model import Table
+from ...reports.advice import Line
+from ...reports.terminal import format_answer, wrap
 from ...reports.tools import program_search as report
 from ..api.config.disk_settings import DISK_MODEL
 from ..api.errors import UserError
@@ -127,24 +130,23 @@ def _announce(finding: ProgramFinding) -> str:
 
 
 def _print_result(result: ProgramSearch) -> None:
-    for finding in result.found:
-        _print_finding(finding)
-    if result.files:
-        click.echo(f"the program changed {format_names(result.files)}")
-        click.echo(report.describe_coverage(result))
-    if result.untried_errors:
-        click.echo(f"not tried: {format_names(result.untried_errors)}")
-    for note in report.list_notes(result):
-        click.echo(f"note: {note}")
-    if result.page:
-        click.echo(f"page   {shorten_path(result.page)}")
-    click.echo(": ".join(report.describe_outcome(result)))
+    rows = [
+        ("crash points", f"{result.checked_points:,}", f"{result.points:,}"),
+        ("disk errors", f"{result.injected_errors:,}", f"{result.errors:,}"),
+    ]
+    table = Table(("", "tried", "possible"), rows, right=[1, 2]) if result.files else None
+    notes = [Line("files", f"the program changed {format_names(result.files)}")] if result.files else []
+    notes += [Line("not tried", format_names(result.untried_errors))] if result.untried_errors else []
+    notes += [Line("note", note) for note in report.list_notes(result)]
+    notes += [Line("page", shorten_path(result.page), is_command=True)] if result.page else []
+    verdict = ": ".join(report.describe_outcome(result))
+    # Scripts read the verdict in the last line.
+    click.echo(format_answer(verdict, table, *map(_list_finding_lines, result.found), notes, [verdict]))
 
 
-def _print_finding(finding: ProgramFinding) -> None:
-    click.secho(report.format_title(finding), fg="red")
-    for label, text in report.list_details(finding):
-        click.echo(f"  {label:<6} {text}")
+def _list_finding_lines(finding: ProgramFinding) -> list[Line | str]:
+    details = (Line(label, text, label in ("files", "next")) for label, text in report.list_details(finding))
+    return [*wrap("  ", report.format_title(finding)), *details]
 
 
 def replay_program(folder: Path, as_json: bool) -> int:
@@ -160,8 +162,8 @@ def replay_program(folder: Path, as_json: bool) -> int:
     if as_json:
         click.echo(msgspec.json.encode({"verdict": verdict, "check": failed and failed.describe()}).decode())
     elif failed:
-        _print_finding(msgspec.structs.replace(stored.finding, check=failed.describe()))
-        click.echo("invalid: the check fails")
+        lines = _list_finding_lines(msgspec.structs.replace(stored.finding, check=failed.describe()))
+        click.echo(format_answer("invalid: the check fails", lines, ["invalid: the check fails"]))
     else:
         click.echo("valid: the check passes")
     return EXIT_CODES[verdict]

@@ -36,7 +36,7 @@ def plan_long_history(spec: Spec, plan: Plan) -> Spec:
     settings: dict[str, float] = {name: 0 for name in names if name.endswith(".read.share")}
     settings[OVERTIME.name] = EXTRA_WRITING_MS + len(schedule.faults) * RECOVERY_MS
     # At full speed, a node may never catch up, and the history would grow until it cannot be read back.
-    settings[RATE_AFTER_HEAL.name] = plan.spec.rate
+    settings[RATE_AFTER_HEAL.name] = plan.workload.default_rate
 
     clients = spec.concurrency or plan.spec.concurrency * max(CLIENT_FACTORS)
     spec = run_at_full_speed(apply_if_safe(spec, plan, "concurrency", clients))

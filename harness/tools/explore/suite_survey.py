@@ -125,7 +125,7 @@ class SuiteSurvey(Survey):
 
     def has_confirmed_suite(self) -> bool:
         draft = self.draft()
-        return bool(draft.entries) and draft.is_confirmed and not self._unsettled
+        return bool(draft.entries) and draft.is_confirmed and self._unsettled.isdisjoint(draft.settings)
 
     def build_spec(self, workload: str, fault: str, settings: Settings) -> Spec:
         row = self._specs[workload]
