@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -25,6 +27,7 @@ from .audit_verdict import describe_unresolved
 
 MAX_NAMES = 8
 MAX_NAME_LENGTH = 45
+MAX_PATH_LENGTH = 40
 MAX_ROWS = 20
 ABSENCES = {
     "consumer-away": "a consumer may be away",
@@ -135,16 +138,24 @@ def _explain_unknown(result: ReviewResult, measured: Sequence[Difference]) -> st
 
 
 def _list_changes(changes: Sequence[Change], limit: int) -> Table:
+    shown = changes[:limit]
+    places = (each.removed or each.origin for each in shown if not each.follows)
+    paths = [place.file for place in places if place.file]
+    # A long path would leave no room for the values.
+    is_long = max(map(len, paths), default=0) > MAX_PATH_LENGTH
+    folder = os.path.commonpath([Path(path).parent for path in paths]) if is_long else ""
     rows = [
-        (_qualify(change.name, change.topics), f"{change.before} -> {change.after}", _locate(change))
-        for change in changes[:limit]
+        (_qualify(each.name, each.topics), f"{each.before} -> {each.after}", _locate(each, folder))
+        for each in shown
     ]
     more = len(changes) - len(rows)
-    return Table((), rows, footnote=f"--verbose shows {format_count(more, 'more setting')}." if more else "")
+    notes = (f"The files are in {folder}." * bool(folder), f"--verbose shows {more} more." * bool(more))
+    return Table((), rows, footnote=" ".join(filter(None, notes)))
 
 
-def _locate(change: Change) -> str:
-    place = f"removed from {change.removed}" if change.removed else str(change.origin)
+def _locate(change: Change, folder: str) -> str:
+    line = str(change.removed or change.origin).removeprefix(f"{folder}/" if folder else "")
+    place = f"removed from {line}" if change.removed else line
     place = f"follows from {change.follows}" if change.follows else place
     remark = change.reason if change.status == "tested" else change.status.replace("-", " ")
     return f"{place} ({remark})" if remark else place
