@@ -41,17 +41,6 @@ def is_slower(ms: float, than_ms: float) -> bool:
     return ms >= max(SLOWER * than_ms, than_ms + MIN_DELAY_MS)
 
 
-def format_outage(outage: Outage | None) -> str:
-    """Return the longest outage, as in `3.2 s` or `at least 15.0 s (partial)`."""
-    if outage is None:
-        return NOT_MEASURED
-    low, high = outage.bounds
-    is_partial = bool(outage.periods) and all(period.partial for period in outage.periods)
-    notes = ["partial"] * is_partial + ["until the fault ended"] * outage.until_healed
-    bound = "at least " if high is None or high - low >= MARGIN_S else ""
-    return f"{bound}{low:.1f} s" + (f" ({', '.join(notes)})" if notes else "")
-
-
 def format_measure(measure: Measure) -> str:
     if measure.value is None:
         return NOT_MEASURED
@@ -169,37 +158,6 @@ def _find_worst_tails(impact: Impact) -> dict[str, float]:
     for latency in (latency for span in impact.faults for latency in span.latencies if latency.samples):
         tails.setdefault(latency.operation, []).append(latency.p99_ms)
     return {name: max(each) for name, each in tails.items() if len(each) == len(impact.faults)}
-
-
-def describe_change(before: Impact, after: Impact) -> str:
-    """Return the outages, latencies and other measures of a rerun, each beside that of the first run."""
-    figures = []
-    if before.faults:
-        figures += [
-            (f"longest {NOUNS[kind]}", format_outage(outage), format_outage(after.outages.get(kind)))
-            for kind, outage in before.outages.items()
-        ]
-    medians = {each.operation: format_ms(each.median_ms) for each in after.latencies}
-    figures += [
-        (f"median {each.operation}", format_ms(each.median_ms), medians.get(each.operation, NOT_MEASURED))
-        for each in before.latencies[:2]
-    ]
-    if abs((before.longest_outage_s or 0) - (after.longest_outage_s or 0)) < MARGIN_S:
-        # A change of the outages already implies one of the slowest requests.
-        figures += [
-            (f"99th percentile of {name} during faults", format_ms(old), format_ms(new))
-            for name, old, new in compare_tails(before, after)
-        ][:1]
-    values = {each.name: format_measure(each) for each in after.measures}
-    figures += [
-        (each.name, format_measure(each), values.get(each.name, NOT_MEASURED)) for each in before.measures
-    ]
-    measured = [(name, old, new) for name, old, new in figures if NOT_MEASURED not in (old, new)]
-    parts = [f"{name} {old} → {new}" for name, old, new in measured if old != new]
-    if same := [name for name, old, new in measured if old == new]:
-        parts.append(f"the same {join_names_as_english_list(same)}")
-    parts += [f"{name} {new}" for name, old, new in figures if NOT_MEASURED in (old, new) and old != new]
-    return "; ".join(parts)
 
 
 def describe_time_scale(impacts: Iterable[Impact]) -> str:

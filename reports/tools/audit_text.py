@@ -321,14 +321,19 @@ def _list_conditions(result: AuditResult, limits: Iterable[Limit]) -> Part:
     conditions = dict.fromkeys(
         [*list_conditions(result), *(each for limit in limits for each in limit.conditions)]
     )
-    find_check = result.product.advice.find_check
-    return [
-        Line(
-            "assumed", audit_limits.describe_condition(each), is_command=each.option == find_check(each.text)
+    lines: Part = []
+    for each in (each for each in conditions if each.text not in result.product.general):
+        line = Line("assumed", audit_limits.describe_condition(each))
+        # A command that is wrapped cannot be copied.
+        is_broken = (
+            each.option == result.product.advice.find_check(each.text) and list(format_lines([line]))[1:]
         )
-        for each in conditions
-        if each.text not in result.product.general
-    ]
+        lines += (
+            [line._replace(text=each.text), Line("check", each.option, is_command=True)]
+            if is_broken and each.option
+            else [line]
+        )
+    return lines
 
 
 def _list_limits(limits: Sequence[LimitResult], *, with_tests: bool = False) -> Part:

@@ -15,6 +15,7 @@ pytestmark = pytest.mark.long
 ROOT = Path(__file__).parents[2]
 SMALL = "--system quorum --workload write-once --nemesis power-all --time-limit 8 --rate 10"
 LOSING = f"{SMALL} --set commitlog.sync=periodic"
+WEAK_STORE = "--system quorum --set W=1 --set conflict=lww"
 LABELLED = re.compile(r"  (\S.{9}) \S")
 NEXT_STEPS = {"next", "page", "report", "reproduce", "confirm"}
 COMMANDS = {
@@ -27,6 +28,8 @@ COMMANDS = {
     "shrink bad/latest --runs 6 --jobs 1": "lost-write: ",
     f"explore {SMALL} --strategy mutate --runs 1 --jobs 1": "valid: ",
     f"explore {LOSING} --strategy mutate --runs 1 --jobs 1": "invalid: ",
+    f"audit {WEAK_STORE} --only lost-disk --seeds 1 --no-fixes --jobs 1": "invalid: ",
+    "audit change/shorter/* --against change/main": "failed: ",
     "list": "chaos has ",
     "doctor --on local": "ready: local",
 }

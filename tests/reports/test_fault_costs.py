@@ -18,7 +18,6 @@ from chaos_harness.harness.api.impact import (
 )
 from chaos_harness.reports.account import faults as account
 from chaos_harness.reports.account.failure import build_price
-from chaos_harness.reports.impact import describe_change
 from chaos_harness.reports.service import build_service_lanes
 from chaos_harness.reports.terminal import format_run_summary
 
@@ -287,11 +286,6 @@ def test_lanes_keep_reads_and_output_apart_and_leave_unobserved_time_blank():
         "output": [("served", 1, 60), ("unobserved", 40, 50), ("stopped", 12, 15)],
         "writes lost": [("lost", 11, 12)],
     }
-
-
-def test_the_cost_of_a_setting_includes_slowness_during_faults():
-    change = describe_change(run(fault(latencies=latency(3, 6))), run(fault(latencies=latency(3, 404))))
-    assert change.startswith("99th percentile of send during faults 6.0 ms → 404 ms; the same")
 
 
 def list_price(before, after):

@@ -62,7 +62,7 @@ def test_the_defaults_of_an_image_get_their_goal_before_any_other_change():
     result = audit(DEFAULTS, "all")
     for render in (format_audit_summary, format_audit_result_for_terminal):
         text = render(result, Path("audit.html"))
-        assert "3 replicas, and then set min.insync.replicas=2" in text.split("\n\n")[2].splitlines()[0]
+        assert re.search(r"\n\n  goal .*3 replicas, and then set min.insync.replicas=2", text)
         assert "committed offsets have one replica" in " ".join(text.split())
     seen = {effect.advice.name for effect in result.side_effects}
     assert [flaw.state for flaw in result.flaws if flaw.name in seen] == ["found"]
