@@ -8,7 +8,7 @@ PROFILE ?= large
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
+.PHONY: help figures bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
 	compare-release check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies studies-real failures-real screenshots site release clean
 
 # Create .venv with an editable installation and the development tools.
@@ -200,6 +200,17 @@ libraries: $(VENV)/installed
 # from its commit, and its results are kept in chaos-runs/releases.
 compare-release: $(VENV)/installed
 	$(BIN)/python benchmarks/releases/compare.py $(if $(RELEASE),--release $(RELEASE))
+
+# Measure the figures under "Speed" in benchmarks/RESULTS.md that need no server. It needs Go and an idle machine.
+figures: $(VENV)/installed
+	scratch=$$(mktemp -d) && trap 'rm -rf "$$scratch"' EXIT && \
+	git archive $$(sed -n 's/^## .*commit \(.*\))$$/\1/p' CHANGELOG.md | head -1) | tar -x -C "$$scratch" && \
+	go build -C benchmarks/porcupine -o "$$scratch/porcupine" . && \
+	$(BIN)/python benchmarks/main_job.py "$$scratch" && \
+	$(BIN)/python benchmarks/checkers.py --sizes 1000000 --porcupine "$$scratch/porcupine"
+	$(BIN)/python benchmarks/serializers.py
+	$(BIN)/python benchmarks/log_checkers.py
+	$(BIN)/python benchmarks/impact.py
 
 # Test correct systems beside two busy loops, and list the runs that report a failure (about an hour).
 false-alarms: $(VENV)/installed
