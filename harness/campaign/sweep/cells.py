@@ -207,9 +207,11 @@ def _describe_untested(matrix: Matrix, runs: Sequence[Mapping[str, Any]]) -> str
     if runs and all(run.get("untested") for run in runs):
         return str(runs[0]["untested"])
     # The bundled broker reports its leaders' changes as a situation, instead of measuring its failovers.
-    # Some standard failures are not meant to replace a leader.
+    # Some standard failures are not meant to replace a leader, such as one that cuts only a follower's link.
+    named = matrix.named_failure.schedule if matrix.named_failure else None
     if (
         not matrix.failures
+        and not (named and all(fault.params.get("to") for fault in named.faults))
         and any(run.get("servers_struck") for run in runs)
         and LEADER_CHANGE in registry.load("systems", matrix.system).situations
         and not any(dict(run["situations"]).get(LEADER_CHANGE) for run in runs)
