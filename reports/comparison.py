@@ -4,6 +4,7 @@ all that is the same. The terminal, a CI summary and the page of a study have th
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Iterator
 
 from ..harness.campaign.sweep.comparison import SEPARATOR, Comparison
@@ -12,6 +13,7 @@ from .advice import Line
 
 MAX_COLUMNS = 3
 """More configurations do not fit side by side, so each gets a row."""
+REMARK_WIDTH = 26
 SAME = "same"
 
 
@@ -39,8 +41,9 @@ def build_table(comparison: Comparison) -> Table:
 
 
 def _break(text: str) -> str:
-    """Move a count in parentheses below its figure, which keeps the columns narrow."""
-    return text.replace(" (", "\n(", 1)
+    """Move a remark in parentheses below its figure, so that the names of the failures keep their room."""
+    figure, parenthesis, remark = text.partition(" (")
+    return f"{figure}\n{textwrap.fill(f'({remark}', REMARK_WIDTH)}" if parenthesis else text
 
 
 def build_full_table(comparison: Comparison) -> Table:

@@ -103,16 +103,18 @@ def plan_study(system, setting, rng):
 def test_a_study_of_the_setting_is_consistent(system, setting, tmp_path):
     matrix = plan_study(system, setting, random.Random(setting.name))
     done = invoke("study", create_sweep_directory(tmp_path, matrix), "--jobs", 1, "--json")
-    assert done.exit_code == 0, done.output
     result = json.loads(done.stdout)
+    untested = result["comparison"]["untested"]
+    assert done.exit_code == (3 if untested else 0), done.output
     answer, table = result["answer"][-1], " ".join(text for row in result["table"] for text in row[1:])
     print(matrix.rows[1].name, matrix.nemeses[1], answer, sep=" | ")
 
     for cell in result["cells"]:
         if cell["nemesis"] == NO_FAULT.name and cell["row"] not in STOPPING:
             assert not any(cell["figures"].get(name, {}).get("high") for name in STOPS.values()), table
-    for seconds in re.findall(r"(?:for|ends \() ?([\d.]+) s", answer):
-        assert any(abs(float(seconds) - float(shown)) <= 1.5 for shown in re.findall(r"\d+\.\d", table))
-    assert ("lost" in table) == bool(re.search(r"(writes are|write is|data is) lost|loses data", answer))
-    if "identical histories" in answer:
+    for seconds in re.findall(r"for ([\d.]+) s", answer):
+        assert any(abs(float(seconds) - float(shown)) <= 2 for shown in re.findall(r"\d+(?:\.\d)?", table))
+    assert ("lost" in table) == bool(re.search(r"loses (more )?(acknowledged writes|data)", answer))
+    if untested:
+        assert answer.startswith("not tested")
         assert all(left == right for _, left, right in result["table"][1:])

@@ -184,7 +184,7 @@ bugs = ["amnesia"]
         "shows no anomaly without a nemesis (2 valid runs or more each: at 95% confidence, fewer than 78%"
         in done.output
     )
-    assert re.match(r"With forgetful, .* lost .*under toy-kill", done.stdout)
+    assert re.match(r"forgetful loses .*under toy-kill", done.stdout)
 
 
 @pytest.mark.parametrize(("runs", "share"), [(0, 1.0), (1, 0.95), (59, 0.0495), (300, 0.00994)])
