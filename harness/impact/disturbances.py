@@ -115,7 +115,9 @@ def excuse_struck(requests: Sequence[Request], faults: Disturbances, end: int) -
     """
     excuses = _list_excuses(requests, faults)
     for request in requests:
-        if (slot := request.get_slot(len(excuses))) is None:
+        slot = request.get_slot(len(excuses))
+        # The second condition only saves time.
+        if slot is None or not (excuses[slot] or faults.client_delays[slot]):
             yield request
             continue
 

@@ -114,6 +114,7 @@ def _collect_own_work(
     if not any(kinds.get(op.f) == POLL or op.f == "transfer" for op in history.operations):
         return evidence
 
+    # A record of the final phase begins its wait within the span, so that it bounds the last silence.
     deliveries = [
         Wait(partition, min(time, span.end - 1), time)
         for partition, _, time in list_deliveries(history, kinds)
@@ -221,6 +222,7 @@ def _follow_inputs(
 
     turns = list_turns(history, get_kinds(context), absences)
     waits = list_waits(history, turns, visible)
+    # If consumers run only in the final phase, every input would wait for the whole run.
     has_consumed = any(turn.operation.start < span.end for turn in turns)
     if not waits or (visible is None and not has_consumed):
         return {}
@@ -250,6 +252,7 @@ def _find_results(history: History, context: CheckContext, workload: Workload) -
     results = dict(context.probing.results)
     for partition, value, time in list_deliveries(history, get_kinds(context)):
         if partition.rpartition("/")[0] in workload.result_topics:
+            # A result that the observer missed must not seem to have been visible in the main phase.
             results.setdefault(value, max(time, context.probing.end + 1))
     return results
 

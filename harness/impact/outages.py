@@ -76,6 +76,7 @@ def find_gaps(backlog: Backlog) -> list[Gap]:
         Gap(unit, possible, proven, possible.end == backlog.span.end, backlog.is_output, peers)
         for unit, waits in units.items()
         for possible, proven in _find_gaps(waits, backlog, pauses)
+        # The silence of a retired partition is no outage, unless its last request is still waiting.
         if not (unit in backlog.retiring and _is_complete(waits, possible.start))
     )
     return [_follow(gap, units[gap.unit], backlog) if gap.is_unfinished else gap for gap in gaps]
@@ -192,11 +193,12 @@ def _join_waits(waits: list[Wait], first: int, last: int, gap: Span) -> Span:
     for index in range(first, last):
         wait = waits[index]
         start, end = max(gap.start, wait.start), min(gap.end, wait.withdrawn or gap.end)
+        # Two rejections that lie far apart prove nothing about the time between them.
         is_joined = index > first and start < current.end + MIN_OUTAGE
         current = Span(current.start, max(current.end, end)) if is_joined else Span(start, end)
         longest = max(longest, current, key=attrgetter("length"))
         if current.end == gap.end:
-            break
+            break  # This only saves time.
     return longest
 
 
@@ -271,6 +273,7 @@ def _lasts_until_healed(outage: Span, heals: Sequence[Heal]) -> bool:
     """Return True if a fault ended during an outage. While another goes on, most of the outage must have
     passed by then.
     """
+    # A heal at the very start did not end the outage, and neither did that of the short cut before a kill.
     get_time = attrgetter("time")
     first = bisect_right(heals, outage.start + MIN_OUTAGE // 2, key=get_time)
     during = heals[first : bisect_right(heals, outage.end, key=get_time)]

@@ -43,6 +43,7 @@ def list_own_faults(history: History, config: Mapping[str, Any], requires: Colle
     for operation in history.operations:
         planned = operation.invoke.extra
         end = operation.completion.time if operation.completion else history.end_ns
+        # A producer of inputs crashes without a plan, and holds up no consumer.
         if planned.get("plan") == "leave" or ("plan" in planned and has_crashed(operation)):
             faults.append(OwnFault(Span(end, end), end + recovery))
         elif has_stalled(operation):

@@ -47,12 +47,14 @@ class Routes:
             return list(troubles), []
 
         unexplained = [trouble for trouble in troubles if not self._is_at_dead_node(fault, trouble)]
+        # If every route had trouble, the store may have been down for a while, as in a slow failover.
         is_up = not served <= {self._get_route(trouble.request) for trouble in troubles}
         return unexplained, [] if is_up else list(troubles)
 
     def _is_at_dead_node(self, fault: Span, trouble: Trouble) -> bool:
         route = self._get_route(trouble.request)
         strikes = [strike for strike in self._list_strikes(fault) if strike.time <= trouble.wait.end]
+        # A request that fails at a healthy proxy has met a dead shard behind it.
         if isinstance(route, str):
             strikes = [strike for strike in strikes if route in strike.nodes]
         # Of several overlapping faults, the latest may be the one that broke a route which had worked.

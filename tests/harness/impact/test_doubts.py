@@ -250,3 +250,107 @@ def test_delay_at_a_client_excuses_nothing_before_it_begins():
 def test_client_that_can_reach_a_node_is_not_excused_during_a_fault_at_a_node(kind, params, high):
     value = {"fault": 9, "targets": ["client-1"], "verified": True, "params": params}
     assert bound([*call("nemesis", kind, 10, 10, value=value), *fail(15, process=1)]) == high
+
+
+def test_fault_at_a_client_in_the_final_phase_is_no_fault_at_a_node():
+    value = {"fault": 9, "targets": ["n1"], "verified": True}
+    assert bound([*call("nemesis", "pause", END + 1, END + 1, value=value), *fail(12)]) == 10
+
+
+def test_slow_client_does_not_slow_the_others():
+    assert bound_at_client(call(2, "write", 12, 14, key="k"), "slow", latency_ms=400) == 14
+
+
+def test_paused_client_is_excused_for_a_success_that_came_late():
+    assert bound_at_client(call(1, "write", 12, 20, key="k"), "pause") == 0
+
+
+def test_strike_of_an_earlier_fault_does_not_explain_a_named_node():
+    value = {"fault": 9, "targets": ["n2"], "verified": True}
+    earlier = [*call("nemesis", "kill", 2, 2, value=value), *call("nemesis", "restart", 4, 4, value=value)]
+    assert bound([*earlier, *ok(11, "own", node="n3"), *fail(12, node="n2")], with_detour()) == 10
+
+
+def test_named_nodes_are_not_counted_as_victims():
+    events = ok(13, "other", node="n9")
+    for number in (1, 2, 3):
+        events += [*ok(5, number, node=f"n{number}"), *fail(12 + number / 10, number, node="n1")]
+    events += [event for number in (4, 5, 6) for event in ok(5, "own", node="n1")]
+    assert bound(events, with_detour()) == 0
+
+
+@pytest.mark.parametrize(
+    ("before", "during", "high"),
+    [
+        (("fail", "conflict 1"), ("fail", "conflict 2"), 0),
+        (("fail", "conflict"), ("fail", "unavailable"), 10),
+        (("fail", "conflict"), ("info", "conflict"), 10),
+        (("ok", None), ("fail", None), 10),
+    ],
+)
+def test_only_the_same_rejection_is_usual(before, during, high):
+    def cas(now, outcome, error):
+        invoke, (time, done) = call(0, "cas", now, now, outcome, key="k")
+        return [invoke, (time, done | {"error": error})]
+
+    assert bound([*cas(5, *before), *cas(12, *during)]) == high
+
+
+# Stalls
+
+
+def list_stalls(events, kind="writes", nodes=1, **fields):
+    impact = measure(probe(has_all_shards=False, **fields), build(events), nodes=nodes)
+    return [(period.start_s, period.end_s) for period in getattr(impact, kind).unobserved]
+
+
+@pytest.mark.parametrize(
+    ("events", "stalls"),
+    [
+        ([*fail(2), *fail(2.8), *fail(3.6)], [(2, 3.6)]),
+        ([*fail(2), *fail(5)], []),
+        ([*fail(12), *fail(15)], [(12, 15)]),  # Both met the same fault.
+        ([*fail(12), *ok(13, "other"), *fail(15)], []),
+        ([*call(1, "write", 12, 16, "info", key="k"), *fail(13)], [(12, 16)]),
+        ([*fail(12, f="read"), *fail(15, f="read")], []),
+    ],
+)
+def test_stall_of_a_single_node(events, stalls):
+    assert list_stalls(events) == stalls
+
+
+@pytest.mark.parametrize(
+    ("f", "is_log", "stalls"), [("send", False, [(12, 15)]), ("write", True, [(12, 15)])]
+)
+def test_each_partition_of_a_log_has_its_own_stalls(f, is_log, stalls):
+    events = [*fail(12, "t/0", f=f), *ok(13, "t/1", f=f), *fail(15, "t/0", f=f)]
+    assert list_stalls(events, nodes=2, is_log=is_log) == stalls
+
+
+def test_partition_speaks_for_all_of_its_keys():
+    events = [*fail(12, "a", partition="t/0"), *ok(13, "b", partition="t/0"), *fail(15, "a", partition="t/0")]
+    assert list_stalls(events, nodes=2) == []
+
+
+@pytest.mark.parametrize(
+    ("events", "seconds"),
+    [([*fail(12), *ok(12.5)], 0.5), (fail(29.6), 0.4), (call(0, "write", 29.6, 30.2, "info"), 0.6)],
+)
+def test_brief_stall_is_a_wait_until_the_next_success_or_the_end(events, seconds):
+    writes = measure(probe(has_all_shards=False), build(events), nodes=1).writes
+    assert (writes.bounds, writes.longest_wait_at_most_s) == ((0, 0), seconds)
+
+
+@pytest.mark.parametrize(
+    ("f", "extra", "seconds"), [("write", {}, 0.4), ("read", {}, 0), ("write", {"plan": "work"}, 0)]
+)
+def test_longest_wait_of_writes_is_that_of_a_plain_write(f, extra, seconds):
+    writes = measure(probe(), build(call(0, f, 12, 12.4, key="k", **extra))).writes
+    assert (round(writes.longest_wait_s, 1), round(writes.longest_wait_at_most_s, 1)) == (seconds, seconds)
+
+
+@pytest.mark.parametrize(("is_log", "seconds"), [(False, 0.2), (True, 0.5)])
+def test_success_at_another_partition_says_nothing_about_a_log_with_one_probe(is_log, seconds):
+    events = [event for n in range(10 * END) for event in ok(n / 10 + 0.05, "t/1", 1)]
+    events += [*fail(12, "t/0"), *fail(12.9, "t/0"), *call(2, "write", 5, 5.2, key="t/2")]
+    assert measure(probe(is_log=is_log), build(events), nodes=2).writes.longest_wait_at_most_s == seconds

@@ -1,10 +1,12 @@
 """Only a fault after which another node led has deposed a leader."""
 
+from types import SimpleNamespace
+
 import pytest
 from test_outages import build, call, ns
 
 from chaos_harness.harness.api.checker import CheckContext
-from chaos_harness.harness.api.events import Leads
+from chaos_harness.harness.api.events import Holds, Leads
 from chaos_harness.harness.api.system import System
 from chaos_harness.harness.impact.leaders import find_deposing_faults
 from chaos_harness.systems.quorum.system import QuorumSystem
@@ -56,3 +58,34 @@ def test_leaderless_system_deposes_nobody():
 def test_system_has_leaders_unless_it_declares_otherwise(conflict, is_leaderless):
     system, config = QuorumSystem(), {"conflict": conflict}
     assert system.is_leaderless(config) == is_leaderless and not System.is_leaderless(system, config)
+
+
+def test_first_election_deposes_nobody():
+    assert find("n1", {7: "n2"}) == []
+
+
+@pytest.mark.parametrize(("kind", "nodes", "starts"), [("slow", 3, [5]), ("slow", 1, []), ("pause", 3, [])])
+def test_fault_at_all_nodes_can_depose_a_leader_only_if_they_keep_running(kind, nodes, starts):
+    value = {"fault": 0, "targets": ["n1", "n2", "n3"][:nodes], "verified": True}
+    history = build(call("nemesis", kind, 5, 5, value=value), faults=())
+    assert find_deposing_faults(history, CheckContext(), nodes, False) == list(map(ns, starts))
+
+
+@pytest.mark.parametrize(
+    ("meaning", "starts"),
+    [
+        (Holds("leader", "t/0", "n2", 1), [5]),
+        (Holds("leader", "t/0", None, 1), []),
+        (Holds("controller", "", "n2", 1), []),
+        (None, []),
+    ],
+)
+def test_only_a_new_leader_of_data_deposes_one_even_if_the_fault_never_ends(monkeypatch, meaning, starts):
+    held = {0: Holds("leader", "t/0", "n1", 0), 1: Holds("controller", "", "n1", 0), 25: meaning}
+    decoded = [
+        (SimpleNamespace(time=ns(time), node=""), SimpleNamespace(get_meaning=lambda _, one=one: one))
+        for time, one in held.items()
+    ]
+    monkeypatch.setattr("chaos_harness.harness.impact.leaders.decode_events", lambda *_: decoded)
+    history = build(faults=((5, None),))
+    assert find_deposing_faults(history, CheckContext(), 3, False) == list(map(ns, starts))

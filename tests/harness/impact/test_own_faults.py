@@ -1,9 +1,12 @@
 """Stops of the output that the workload causes are shown, but only the system's count against a limit."""
 
 import pytest
-from test_outages import END, build, call, consume, down, measure, probe
+from test_outages import END, build, call, consume, down, measure, ns, probe
 
 from chaos_harness import RunResult, Verdict, check_limits
+from chaos_harness.harness.impact.outages import Gap
+from chaos_harness.harness.impact.own_faults import Harm, OwnFault, split_gaps
+from chaos_harness.harness.impact.spans import Span, Spans
 
 CRASH = call(2, "consume", 9.95, 9.96, "info", plan="crash")
 SETTINGS = {"session.timeout.ms": 3_000}
@@ -139,3 +142,41 @@ def test_consumer_keeps_its_own_pace_after_a_fault_that_does_not_hold_it(kind, i
     # The kill may have held up the one turn that it met, but not those of the successor.
     stops = measure(probe(), history, "group").output.periods
     assert any(stop.end_s > 5 for stop in stops) == is_held
+
+
+def split(possible, proven, harm=(), is_unfinished=False):
+    """Return the counted parts of a gap, in seconds. A crash at 10 s is over by 18 s."""
+
+    def to_span(times):
+        return times and Span(*map(ns, times))
+
+    gap = Gap("a", to_span(possible), to_span(proven), is_unfinished)
+    spans = Spans(map(to_span, harm))
+    counted, _ = split_gaps([gap], [OwnFault(Span(ns(10), ns(10)), ns(18))], Harm(spans, spans))
+    return [(part.possible, part.proven, part.is_unfinished) for part in counted], to_span
+
+
+@pytest.mark.parametrize(
+    ("arguments", "parts"),
+    [
+        (((5, 15), (7, 15)), [((5, 10), (7, 10), False)]),
+        (((5, 15), (9.5, 15)), [((5, 10), None, False)]),
+        (((12, 15), None, [(12, 13)]), [((12, 15), None, False)]),
+        (((12, 15), (12, 14), [(12, 16)]), [((12, 15), (12, 14), False)]),
+        (((12, 15), (12, 15), [(16, 17)]), []),
+        (((5, 15), None, (), True), [((5, 10), None, False), ((15, 15), None, True)]),
+        (((12, 18.5), None, (), True), [((18, 18.5), None, True)]),
+    ],
+)
+def test_parts_of_a_gap_that_count(arguments, parts):
+    found, to_span = split(*arguments)
+    assert found == [(to_span(possible), to_span(proven), is_open) for possible, proven, is_open in parts]
+
+
+def test_longest_wait_of_the_output_has_the_inputs_before_a_crash():
+    late_crash = call(2, "consume", 25, 25, "info", plan="crash")
+    assert round(run(late_crash, 17).output.longest_wait_s) == 7
+
+
+def test_longest_wait_of_the_output_omits_the_probes():
+    assert round(run([], 10, probe(down(20, 25))).output.longest_wait_s) == 0
