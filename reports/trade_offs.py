@@ -11,6 +11,7 @@ from ..harness.campaign.sweep.cells import Cell
 from ..harness.campaign.sweep.figures import (
     LOST,
     READ_OUTAGE,
+    STOPS,
     WRITE_OUTAGE,
     Figure,
     choose_columns,
@@ -60,9 +61,12 @@ def build_tables(
         return []
     names = choose_columns([each.figures for each in entries], measures)
     parts = [names[start : start + MAX_COLUMNS] for start in range(0, len(names), MAX_COLUMNS)]
+    # Matrices and exports know this figure by its released name, although it includes the output.
+    has_output = any(STOPS["output"] in each.figures for each in entries)
+    titles = {READ_OUTAGE: "longest stop of reads or output"} if has_output else {}
     return [
         [
-            [heading, *part],
+            [heading, *(titles.get(name, name) for name in part)],
             *([each.label, *(_format_figure(each, name) for name in part)] for each in entries),
         ]
         for part in parts

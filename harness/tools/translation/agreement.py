@@ -165,4 +165,5 @@ def _read_figure(span: FaultSpan, measure: str) -> Bounds | None:
 
 def _summarize(impact: Impact) -> FaultSpan:
     lost = impact.loss.bounds if impact.loss else None
-    return FaultSpan(impact.start_s, impact.end_s, NO_FAULT, impact.writes, impact.reads, lost=lost)
+    writes, reads, output = map(impact.outages.get, ("writes", "reads", "output"))
+    return FaultSpan(impact.start_s, impact.end_s, NO_FAULT, writes, reads, output, lost=lost)

@@ -30,6 +30,7 @@ from chaos_harness.harness.campaign.sweep.cells import summarize_cells
 from chaos_harness.harness.campaign.sweep.figures import (
     WRITE_OUTAGE,
     Change,
+    Figure,
     compare_figures,
     summarize_impacts,
 )
@@ -350,3 +351,13 @@ def test_an_outage_without_an_upper_bound_is_never_the_shorter_one(unfinished, c
     outage = Outage(6, 4, (Period(7, 11), Period(20, 22, unfinished=unfinished)))
     impacts = msgspec.structs.replace(run().impact, writes=outage), run(0, 14).impact
     assert compare_figures(*(summarize_impacts([each] * 2)[WRITE_OUTAGE] for each in impacts)) is change
+
+
+@pytest.mark.parametrize(
+    ("others", "heading"),
+    [((), "longest read outage"), (("output stopped",), "longest stop of reads or output")],
+)
+def test_a_stop_of_the_output_is_not_headed_as_one_of_reads(others, heading):
+    figures = dict.fromkeys(("longest read outage", *others), Figure("outage", "s", 1, 4, 4, 4))
+    entry = Entry("a", 1, figures, run().impact)
+    assert build_tables([entry], measures=["read outage"])[0][0] == ["configuration", heading]
