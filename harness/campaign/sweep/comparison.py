@@ -179,13 +179,18 @@ def _write_answer(comparison: Comparison, trials: Sequence[Trial]) -> str:
         return _describe_trade_off(clear)
     if comparison.untested:
         return f"not tested: nothing that ran depends on {join_words([*comparison.untested])}"
-    if comparison.differences and not comparison.doubts:
+
+    cells = [cell for trial in trials for cell in trial.cells]
+    if not all(cell.is_conclusive for cell in cells) or any(trial.lacks_repeats for trial in trials):
+        return "unknown: some runs are missing or inconclusive"
+    if comparison.differences:
         first = comparison.differences[0]
         return f"unclear: in some runs, {name_row(first.worst)} {first.effect} {first.when}"
     if comparison.doubts:
-        return "unknown: some runs are missing or inconclusive"
+        return (
+            f"no {'difference' if comparison.labels[1:] else 'harm'} was found, but the result is incomplete"
+        )
 
-    cells = [cell for trial in trials for cell in trial.cells]
     is_timed = any(trial.failure.is_timed for trial in trials) and all(
         STOPS["writes"] in c.figures for c in cells
     )
@@ -201,7 +206,9 @@ def _write_answer(comparison: Comparison, trials: Sequence[Trial]) -> str:
 
 def _describe_trade_off(differences: Sequence[Difference]) -> str:
     first = differences[0]
-    claim = f"{name_row(first.worst)} {first.effect}"
+    # The table names a single configuration, whose settings can fill a line.
+    is_listing = len(first.texts) == 1 and "," in first.worst
+    claim = f"{'this configuration' if is_listing else name_row(first.worst)} {first.effect}"
     price = next((each for each in differences if each.worst != first.worst), None)
     if price is None:
         return f"{claim} {first.when}"

@@ -170,7 +170,8 @@ def validate_matrix(matrix: Matrix) -> None:
     """Raise `UserError` if any run of the matrix would be invalid."""
     if not matrix.rows or not matrix.nemeses:
         raise UserError(f"matrix '{matrix.name}': it has no {'rows' if matrix.nemeses else 'nemeses'}")
-    check_size(f"matrix '{matrix.name}'", len(matrix.rows) * len(matrix.nemeses), matrix.seeds)
+    most_seeds = max(matrix.seeds, matrix.repeats or 0)
+    check_size(f"matrix '{matrix.name}'", len(matrix.rows) * len(matrix.nemeses), most_seeds)
     for name, count in Counter(row.name for row in matrix.rows).items():
         if count > 1:
             raise UserError(

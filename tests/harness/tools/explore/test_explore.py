@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import re
 from concurrent.futures import wait
 from pathlib import Path
 
@@ -184,7 +183,7 @@ bugs = ["amnesia"]
         "shows no anomaly without a nemesis (2 valid runs or more each: at 95% confidence, fewer than 78%"
         in done.output
     )
-    assert re.match(r"forgetful loses .*under toy-kill", done.stdout)
+    assert done.stdout.startswith("forgetful loses acknowledged writes")
 
 
 @pytest.mark.parametrize(("runs", "share"), [(0, 1.0), (1, 0.95), (59, 0.0495), (300, 0.00994)])
