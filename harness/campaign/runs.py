@@ -123,6 +123,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """The guarantee that held in a valid run, in the words of its first checker."""
     other_loss: Loss | msgspec.UnsetType = msgspec.UNSET
     """If the seed ran with probes and without, the loss in the run that `impact.loss` does not describe."""
+    other_dir: str | msgspec.UnsetType = msgspec.UNSET
+    """The directory of that other run, if it was kept."""
 
 
 def sketch_run(verdict: Verdict, reason: str | None = None, **fields: Any) -> RunLine:
@@ -173,6 +175,7 @@ def summarize_run(outcome: Outcome) -> RunLine:
         unconfirmed=(*(run.unconfirmed or ()), *(other.unconfirmed or ())) or msgspec.UNSET,
         impact=impact,
         other_loss=(other.impact and other.impact.loss) or msgspec.UNSET,
+        other_dir=other.dir or msgspec.UNSET,
     )
 
 

@@ -82,6 +82,11 @@ def explain_run(failed: Stored, *, verbose: bool = False) -> FailedSeed:
     result, spec = read_stored_run(run.get("dir")) or (_sketch_result(run), {})
     report = failed.get("report")
     account = build_account(result, spec, Path(report) if report else None, verbose=verbose)
+    # If a seed ran with probes and without, the command of the run that passed would not show the failure.
+    if account.outcome == "passed" and (other := read_stored_run(run.get("other_dir"))):
+        page = Path(run["other_dir"], "report.html")
+        report = shorten_path(page) if page.exists() else None
+        account = build_account(*other, page if report else None, verbose=verbose)
 
     failure = None
     violations = [anomaly for anomaly in list_violations(result) if anomaly["name"] in names]

@@ -3,6 +3,7 @@
 import json
 import shlex
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -12,6 +13,7 @@ from chaos_harness.harness.api.probes import omits_probes, pin_schedule
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.campaign.ci import corpus
+from chaos_harness.harness.campaign.ci.results import list_failed_runs
 from chaos_harness.harness.campaign.conditions import GateTest
 from chaos_harness.harness.campaign.decision import decide
 from chaos_harness.harness.campaign.runs import summarize_run
@@ -19,6 +21,7 @@ from chaos_harness.harness.campaign.sweep.matrix import Matrix
 from chaos_harness.harness.run.execution.execute import execute_spec, repeat_with_settings
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.stored.repro import format_repro_command, update_repro_command
+from chaos_harness.reports.account.failed_runs import explain_run
 from chaos_harness.systems.clients.kafka.aiokafka_client import AiokafkaLog, AiokafkaProducer
 from tests.command_line import invoke, spawn
 
@@ -186,3 +189,22 @@ def test_command_of_a_run_from_before_probes_gives_its_history(tmp_path):
     assert f"--set {INTERVAL}=0" in command
     invoke(*shlex.split(command)[1:], "--out", tmp_path / "new")
     assert (tmp_path / "new/latest/history.jsonl").read_bytes() == history
+
+
+@pytest.mark.long
+def test_a_series_offers_the_command_of_the_run_that_broke_the_limit(tmp_path, lose_writes):
+    lose_writes(0)
+    kill = Fault(at_ms=1200, kind="kill", selector="b1+b2+b3", duration_ms=3000)
+    schedule = Schedule((*make_spec(kinds=["fetch"]).schedule.faults, kill))
+    options = {
+        "workload": "produce",
+        "time_limit_ms": 7000,
+        "rate": 20,
+        "settings": {"final.contract": False},
+    }
+    test = GateTest(schedule=schedule, max_write_outage=1, expect=("may lost-write",), seeds=2, **options)
+    runs = [summarize_run(execute_spec(test.to_run_spec(), root=tmp_path))]
+    [failed] = msgspec.to_builtins(list_failed_runs(runs, decide(runs, test.to_requirements())))
+    [command] = [line.text for line in explain_run(failed).lines if line.label == "reproduce"]
+    assert runs[0].verdict == "invalid"
+    assert "--max-write-outage" in command
