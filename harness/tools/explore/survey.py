@@ -228,11 +228,23 @@ class Survey:
             self._inconclusive[_identify(record)] += MAX_ATTEMPTS if record.unrecovered else 1
         if not record.is_extra:
             self._enter(record)
+        self._note_findings(record)
+
+    def _note_findings(self, record: Cell) -> None:
+        """Keep each finding of a run that no earlier one stands for.
+
+        A loss that needs a long history or a kill in a write says nothing about ordinary kills or power
+        losses, although its signature covers them. An ordinary run with that signature replaces it.
+        """
+        is_ordinary = record.fault not in FULL_SPEED
+        special = {run.folder for run in self.records if run.fault in FULL_SPEED and is_ordinary}
         for signature, finding in record.findings.items():
-            if finding.signature or not any(
-                covers(each, signature) for each in self.found.keys() - self._cured
-            ):
-                self.found.setdefault(signature, (finding, record.folder))
+            known = {name for name, (_, folder) in self.found.items() if not folder or folder not in special}
+            is_covered = not finding.signature and any(
+                covers(name, signature) for name in known - self._cured
+            )
+            if signature not in known and not is_covered:
+                self.found[signature] = (finding, record.folder)
 
     def _enter(self, record: Cell) -> None:
         """Put a run into the table or among the trials, and queue the run that follows from it."""

@@ -200,3 +200,15 @@ def test_suite_of_0_14_stays_confirmed_with_its_wider_settings(tmp_path):
     tests = load_suite(server.path).tests
     assert {test.settings["eos.abort.probability"] for test in tests if test.workload == "eos"} == {0}
     assert not any("linger.ms" in test.settings for test in tests)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("other", "faults"), [("power", ["long-history", "power"]), ("kill", ["kill"])])
+def test_loss_after_a_long_history_does_not_hide_one_in_a_short_run(tmp_path, other, faults):
+    def respond(cell, settings):
+        signature = f"lost-write:write-once@{cell.fault.replace('long-history', 'kill')}"
+        is_hit = cell.workload == "write-once" and cell.fault in ("long-history", other)
+        return is_hit and {"status": "failed", "findings": {signature: Finding("lost-write", 1, "")}}
+
+    _, findings = describe(Server(tmp_path, respond))
+    assert [finding["fault"].partition(":")[0] for finding in findings] == faults
