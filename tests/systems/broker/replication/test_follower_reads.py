@@ -7,8 +7,11 @@ import pytest
 from kio.schema.errors import ErrorCode
 
 from chaos_harness.harness.api.capabilities import TopicPartition
+from chaos_harness.harness.api.spec import Spec
+from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.systems.clients.kafka.wire.channel import Channel
 from chaos_harness.systems.clients.kafka.wire.messages import build_request, to_kio_duration
+from tests.seeds import seeds
 from tests.systems.broker.test_directed_schedules import cut, produce, until
 from tests.systems.clients.kafka.simulated import poll, simulate
 
@@ -115,3 +118,37 @@ def test_a_consumer_finds_a_follower_that_its_metadata_lacks(client):
         return await read_through(running, bring_back)
 
     assert simulate(scenario, client=client, **NEARBY) < 2
+
+
+LAYOUTS = (
+    (3, {}),
+    (4, {"broker.rack": "a,a,b,b", "client.rack": "b", "detect.truncation": True}),
+    (3, {"client.rack": "b", "controller.colocated": True}),
+    (
+        4,
+        {
+            "broker.rack": "a,a,b,b",
+            "controller.rack": "a,b,c,a,b",
+            "replication.factor": 4,
+            "client.rack": "a",
+            "auto.leader.rebalance.enable": True,
+            "leader.imbalance.check.interval.seconds": 5,
+        },
+    ),
+)
+WORKLOADS = ("produce", "eos", "group", "txn", "offsets")
+
+
+@pytest.mark.parametrize("seed", seeds(40))
+def test_safe_settings_with_racks_raise_no_alarm(seed):
+    nodes, layout = LAYOUTS[seed % len(LAYOUTS)]
+    spec = Spec(
+        workload=WORKLOADS[seed % len(WORKLOADS)],
+        nodes=nodes,
+        settings={**NEARBY, "sim.latency.zone.ms": 2, **layout},
+        seed=seed,
+        nemesis="any",
+        time_limit_ms=40_000,
+    )
+    result = execute_spec(spec, root=None).result
+    assert (result.verdict.value, [anomaly.name for anomaly in result.anomalies]) == ("valid", [])
