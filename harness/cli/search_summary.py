@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 import sys
+import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -61,7 +62,7 @@ def format_summary(
         foot.append(Line("accept", f"if these findings are known, pass {options}", is_command=True))
     foot += [Line("page", shorten_path(search.page), is_command=True)] if search.page else []
 
-    last = verdict if len(verdict) <= get_width() else verdict.partition(", but ")[0].partition("; ")[0]
+    last = textwrap.shorten(verdict, get_width(), placeholder=" …", break_on_hyphens=False)
     table = _format_short_runs(search) if search.survey else _build_fault_table(search)
     reasons = _explain_end(search)
     return format_answer(verdict, table, *blocks, [*foot, *steps], [last], reasons=reasons, colour=colour)
