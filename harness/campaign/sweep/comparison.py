@@ -91,6 +91,7 @@ def compare_rows(
     settled = [trial for trial in trials if not trial.lacks_repeats]
     contrasts = [contrast for trial in settled for contrast in trial.contrasts]
     shown = sorted((each for each in contrasts if each.gap or each.is_unclear), key=_rank)
+    shown = [each for each in shown if not _follows_from_stop(each)]
     differences = _merge_stops(shown, labels)
 
     is_same = [trial for trial in settled if not trial.differs and not any(map(explain_doubt, trial.cells))]
@@ -122,6 +123,14 @@ def _rank(contrast: Contrast) -> tuple[bool, Harm, bool, int]:
     elif harm is Harm.LOSS:
         size = 0  # It follows from the length of the fault, which says nothing about the risk.
     return contrast.is_unclear, harm, not _blocks(contrast), -round(size).bit_length()
+
+
+def _follows_from_stop(contrast: Contrast) -> bool:
+    """Return True for failed requests in a row that stops until the fault ends, which says as much."""
+    return contrast.worst.harm is Harm.FAILED and any(
+        other.gap and other.worst.is_endless and other.worst_row == contrast.worst_row
+        for other in contrast.trial.contrasts
+    )
 
 
 def _blocks(contrast: Contrast) -> bool:

@@ -101,7 +101,7 @@ def _list_anomalies(cell: Cell) -> Iterator[Effect]:
         return f" in {cell.found[name]} of {cell.runs} runs" if cell.found[name] < cell.runs else ""
 
     if lost and lost.high:
-        label = _describe_loss(lost) + (count_runs(losses[0]) if losses else "")
+        label = _describe_loss(lost) + (count_runs(losses[0]) if losses and not lost.low else "")
         action, excess = "loses acknowledged writes", "loses more acknowledged writes"
         yield Effect(Harm.LOSS, "", lost.low, lost.high, label, "nothing lost", action, excess)
     elif losses:
@@ -111,7 +111,7 @@ def _list_anomalies(cell: Cell) -> Iterator[Effect]:
             Harm.LOSS, "", low, high, label, "nothing lost", f"loses data ({losses[0]})", "loses more data"
         )
     elif names and stale and stale.high:
-        label = _count(stale.low, stale.high, "stale read") + count_runs(names[0])
+        label = _count(stale.low, stale.high, "stale read")
         action, excess = "returns stale reads", "returns more stale reads"
         yield Effect(Harm.ANOMALY, STALE_READS, stale.low, stale.high, label, "no stale read", action, excess)
     else:

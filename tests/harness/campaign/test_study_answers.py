@@ -159,6 +159,12 @@ def test_the_first_line(runs, text):
     assert compare(killed=runs).answer.startswith(text)
 
 
+@pytest.mark.parametrize(("until_healed", "kinds"), [(True, ["stop"]), (False, ["stop", "failed"])])
+def test_an_endless_stop_stands_for_its_failed_requests(until_healed, kinds):
+    comparison = compare(killed=[struck(), struck(21, until_healed=until_healed, failed=1)])
+    assert [each.kind for each in comparison.differences] == kinds
+
+
 def test_an_untested_setting_is_never_called_the_same():
     comparison = compare_rows(*summarize({"killed": [struck(8)] * 2}), untested={"x": "why"})
     assert comparison.answer == "not tested: nothing that ran depends on x"
