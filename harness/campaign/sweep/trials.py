@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -42,6 +42,8 @@ class Trial:
     """True if each seed has other faults, so that a single run with an anomaly is a result."""
     needed_runs: int = 0
     """How many runs each row needs for a difference to count."""
+    common: Collection[tuple[Harm, str]] = ()
+    """The kinds of effects that every row has under some failure."""
 
     @property
     def is_calm(self) -> bool:
@@ -127,7 +129,9 @@ class Contrast:
         """True for a loss or an anomaly in only some runs of a row, and in no run of another, or if
         the other rows have no result. That is no difference, but to call it the same would hide a loss.
         """
-        return self.worst.harm <= Harm.ANOMALY and not self.gap and not self.is_shared
+        # If every row has an anomaly anyway, it is chance under which failure one more case appears.
+        is_familiar = self.worst.harm is Harm.ANOMALY and self.worst.kind in self.trial.common
+        return self.worst.harm <= Harm.ANOMALY and not (self.gap or self.is_shared or is_familiar)
 
     def _may_lack_inputs(self) -> bool:
         """Return True if a stop of writes can explain a row's shorter stop of the output.
@@ -158,6 +162,14 @@ def list_trials(matrix: Matrix, cells: Sequence[Cell], calm: StandardFailure | N
             name=name, when=describe_faults(column), is_timed=column in (NO_FAULTS, SCHEDULE)
         )
         trials.append(Trial(calm if calm and column == NO_FAULTS else drawn, own, is_search=True))
+
+    kinds: dict[str, set[tuple[Harm, str]]] = {cell.row: set() for cell in cells}
+    for trial in trials:
+        for row, effects in trial.effects.items():
+            kinds[row].update(effect.kind for effect in effects)
+    common = set.intersection(*kinds.values()) if kinds else set()
+    for trial in trials:
+        trial.common = common
     return trials
 
 

@@ -9,6 +9,7 @@ from chaos_harness.harness.api.bugs.hazards import UnshownHazard
 from chaos_harness.harness.api.impact import Downtime, FaultSpan, Latency, Outage
 from chaos_harness.harness.api.results import Verdict
 from chaos_harness.harness.api.standard_failures import NO_FAULT, make_failure
+from chaos_harness.harness.campaign.runs import Finding
 from chaos_harness.harness.campaign.sweep.cells import summarize_cells
 from chaos_harness.harness.campaign.sweep.comparison import compare_rows
 from chaos_harness.harness.campaign.sweep.matrix import Matrix, Row, RunCoordinates
@@ -120,6 +121,14 @@ def test_a_loss_in_some_runs_is_neither_a_difference_nor_the_same():
         ("unclear", "killed", "nothing lost", "0 to 9 writes lost in 2 of 3 runs")
     ]
     assert comparison.answer.startswith("unclear") and not comparison.same
+
+
+@pytest.mark.parametrize(("anomaly", "changes"), [("duplicate", []), ("lost-write", ["unclear"])])
+def test_only_a_loss_is_unclear_if_every_row_has_it_under_another_failure(anomaly, changes):
+    harmed = struck(verdict=Verdict.INVALID, anomalies=(Finding(anomaly, 1, "", 2),))
+    rarely = [[struck()] * 3, [harmed, struck(), struck()]]
+    assert [each.change for each in compare(3, killed=rarely).differences] == ["unclear"]
+    assert [each.change for each in compare(3, killed=rarely, cut=[harmed] * 2).differences] == changes
 
 
 def test_a_loss_is_given_as_seconds_of_writes_too():
