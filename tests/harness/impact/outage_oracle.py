@@ -2,7 +2,8 @@
 
     python tests/harness/impact/outage_oracle.py FIRST_SEED COUNT
 
-prints each violated property, and the counts. It runs with release 0.14 too.
+prints each violated property, and the counts. It runs with release 0.14 too. A process slows down as its
+heap grows, so give each at most a few hundred seeds.
 """
 
 import random
@@ -177,12 +178,21 @@ def _is_visible(down, world):
 
 def _measure_longest_s(down, world):
     """Return the length of an outage. After a partition, it lasts until TCP has retransmitted the requests.
-    Without probes, it also lasts while all clients hang, because none of them can find the shard's new node.
+
+    Without probes, it also lasts while the clients hang at the former node, or fail on the connections that
+    the outage broke. Nothing else tries the shard then.
     """
-    has_probes = any(one.host.startswith("chaos-probe") for one in world.attempts)
-    is_held = down.cause == "partition" or (down.cause == "pause" and not has_probes)
-    held = (one.end_s for one in world.attempts if one.shard in down.shards and one.start_s < down.end_s)
-    return max([down.end_s, *(held if is_held else ())]) - down.start_s
+    attempts = [one for one in world.attempts if one.shard in down.shards]
+    ends = [down.end_s]
+    if down.cause == "partition":
+        ends += [one.end_s for one in attempts if one.start_s < down.end_s]
+    if not any(one.host.startswith("chaos-probe") for one in world.attempts):
+        later = (one.end_s for one in attempts if one.has_succeeded and one.start_s > down.end_s)
+        served_s = min(later, default=RUN_S)
+        ends += [
+            one.end_s for one in attempts if one.start_s < (down.end_s if one.has_succeeded else served_s)
+        ]
+    return max(ends) - down.start_s
 
 
 def list_violations(example, result, world):
