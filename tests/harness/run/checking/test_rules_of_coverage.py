@@ -8,12 +8,14 @@ from run_records import SECOND, act, anomaly, build, call, calls, failure
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.diagnosis.wall_time import Absence
+from chaos_harness.harness.api.events import Leads
 from chaos_harness.harness.api.expiry import Expiry
+from chaos_harness.harness.api.fault_kind import get_fault_kind
 from chaos_harness.harness.api.history.ops import FINAL_AT
 from chaos_harness.harness.api.impact import Impact, Outage
 from chaos_harness.harness.api.node import NodeEvent
 from chaos_harness.harness.api.results import UnsafeSetting
-from chaos_harness.harness.api.schedule import BEFORE_CRASH, Schedule
+from chaos_harness.harness.api.schedule import BEFORE_CRASH, Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.run.checking import coverage, summary, tested
 from chaos_harness.harness.run.checking.event_pairs import find_event_pairs
@@ -394,3 +396,52 @@ def test_the_commonest_error_is_that_of_clients_whose_outcome_is_unknown():
     others = calls(3, start=2, outcome="info"), calls(3, start=4, outcome="fail", error="B")
     text = describe_unknown_outcomes(build(calls(2, outcome="info", error="A"), *others, faults))
     assert text.endswith("(×2) is 'A'")
+
+
+@pytest.mark.parametrize(("schedule", "is_owed"), [(None, True), (Schedule(()), False)])
+def test_a_given_schedule_owes_no_fault_of_the_nemesis(monkeypatch, schedule, is_owed):
+    monkeypatch.setattr(summary, "list_requested_fault_kinds", lambda *_: {"pause"})
+    assert ("pause" in summarize(schedule=schedule).faults) == is_owed
+
+
+@pytest.mark.parametrize(("start_ms", "count"), [(1, 1), (0, 0)])
+def test_a_fault_that_overtook_another_is_reported(start_ms, count):
+    faults = [Fault(at_ms=at, kind="kill", selector="n1", duration_ms=500) for at in (1_000, 2_000)]
+    history = build(act(0, "kill", 1), act(1, "kill", 2, targets=["n2"]), act(0, "restart", 3))
+    found = summarize(history, schedule=Schedule(tuple(faults)), settings={"sim.node.start.ms": start_ms})
+    assert len(found.overtaken or ()) == count
+
+
+def test_scenarios_and_commands_set_their_own_pace(monkeypatch):
+    workload = type(registry.load("workloads", "register"))
+    monkeypatch.setattr(workload, "summarize_scenarios", lambda _, scenarios, *rest: scenarios)
+    assert summarize().rate
+    paced = summarize(scenarios=["one"])
+    assert (paced.rate, paced.checklist) == (None, ["one"])
+    monkeypatch.setattr(workload, "runs_commands", True)
+    assert summarize().rate is None
+
+
+@pytest.mark.parametrize(("function", "noun"), [("rack", "rack"), ("leader", "partition or group")])
+def test_an_unknown_name_in_a_selector_is_called_what_it_is(function, noun):
+    history = build(act(0, "kill", 1, "fail", targets=[], selector=f"{function}(b)"))
+    [note] = tested.describe_unknown_subjects(history, {function: ["a"]})
+    assert f"unknown {noun} 'b'" in note
+
+
+@pytest.mark.parametrize(
+    ("kind", "attribute", "value"), [("partition", "aimed_at", "nodes"), ("kill", "changes_cluster", True)]
+)
+def test_a_repeated_fault_of_a_plugin_counts_if_it_does_more_than_hold_a_state(
+    monkeypatch, kind, attribute, value
+):
+    twice = act(0, kind, 1, links=LINKS), act(1, kind, 2, links=LINKS)
+    assert len(list_spans(*twice)) == 1
+    monkeypatch.setattr(type(get_fault_kind(kind)), attribute, value)
+    assert len(list_spans(*twice)) == 2
+
+
+@pytest.mark.parametrize(("field", "is_paired"), [("subject", True), ("partition", False)])
+def test_events_of_two_nodes_are_paired_by_the_field_that_their_kind_declares(field, is_paired):
+    events = [NodeEvent(0, node, "leads", {field: "a"}) for node in ("n1", "n2")]
+    assert bool(find_event_pairs(SimpleNamespace(declared_events=[Leads]), events)) == is_paired

@@ -7,14 +7,18 @@ from run_records import INVALID, SECOND, UNKNOWN, VALID, act, anomaly, build, ca
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.advice import Advice, Step
 from chaos_harness.harness.api.checker import Checker
+from chaos_harness.harness.api.config.log_settings import AWAITS_BROKER
 from chaos_harness.harness.api.config.stated_guarantee import Terms
 from chaos_harness.harness.api.failures import ACCEPT_AS
+from chaos_harness.harness.api.impact import Measure
 from chaos_harness.harness.api.node import NodeEvent
-from chaos_harness.harness.api.results import Blame, ControlRun
+from chaos_harness.harness.api.probes import PROBE_INTERVAL, Probing
+from chaos_harness.harness.api.results import Blame, ControlRun, KnownFlaw
 from chaos_harness.harness.api.schedule import Fault, Schedule
 from chaos_harness.harness.api.spec import Spec
 from chaos_harness.harness.drivers.command import LIBRDKAFKA
-from chaos_harness.harness.run.checking import advice, check_run
+from chaos_harness.harness.faults.tolerance import ToleranceExceeded
+from chaos_harness.harness.run.checking import advice, check_run, impact
 from chaos_harness.harness.run.checking.result import RunResult
 from chaos_harness.harness.run.planning.plan import resolve_plan
 from chaos_harness.harness.run.recording import READS_SKIPPED, Phases, Problem, Recording
@@ -41,14 +45,29 @@ def check(monkeypatch):
     )
 
     def check(
-        answer=None, history=BUSY, *, scheduled=0, recording=None, options=None, settings=None, **changes
+        answer=None,
+        history=BUSY,
+        *,
+        scheduled=0,
+        recording=None,
+        options=None,
+        settings=None,
+        control=None,
+        **changes,
     ):
         monkeypatch.setattr(Canned, "answer", answer or result(checker="canned"))
         tested = {"workload": "produce"} if settings else {"system": "quorum", "workload": "register"}
         plan = resolve_plan(Spec(**tested, nemesis="none", settings=settings or {}))
         spec = msgspec.structs.replace(plan.spec, **changes)
         checked = check_run.check_and_explain(
-            spec, plan.system, ("canned",), history, recording or Recording(), scheduled, options
+            spec,
+            plan.system,
+            ("canned",),
+            history,
+            recording or Recording(),
+            scheduled,
+            options,
+            run_control=control,
         )
         assert not checked.warnings
         return checked
@@ -187,6 +206,109 @@ def test_only_a_server_that_listens_states_its_version(check):
     fields = [("listening", {"version": "7.0"}), ("listening", {}), ("upgraded", {"version": "8"})]
     events = [NodeEvent(0, "n1", kind, each) for kind, each in fields]
     assert check(recording=Recording(events=events)).versions == ("7.0",)
+
+
+@pytest.mark.parametrize(
+    ("excess", "blame"), [(ToleranceExceeded(0, "two wipes"), Blame.HARNESS), (None, Blame.SERVER)]
+)
+def test_faults_beyond_the_tolerance_take_the_blame(check, excess, blame):
+    checked = check(result(anomaly(ops=(4,)), checker="canned"), recording=Recording(excess=excess))
+    assert (checked.anomalies[0].blame, checked.excess or None) == (blame, excess)
+
+
+def test_a_new_run_takes_its_terms_from_the_system_which_need_not_be_a_model(check, monkeypatch):
+    terms, system = Terms(isolation="read-committed"), type(registry.load("systems", "quorum"))
+    monkeypatch.setattr(system, "get_terms", lambda _: terms)
+    monkeypatch.setattr(system, "describe_model", lambda *_: "")
+    checked = check()
+    assert (checked.terms, checked.model) == (terms, msgspec.UNSET)
+
+
+@pytest.mark.parametrize(("accepted", "verdict", "controls"), [("flaw:a", VALID, 1), ("flaw:b", INVALID, 0)])
+def test_an_accepted_flaw_changes_the_verdict_and_its_control_run_is_stored(
+    check, accepted, verdict, controls
+):
+    found = anomaly(flaw=KnownFlaw(names=("a",), release="", evidence="", proven=True))
+    checked = check(
+        result(found, checker="canned"),
+        accept=(accepted,),
+        control=lambda flaws: ControlRun(without=flaws, verdict=VALID, anomalies=()),
+    )
+    assert (checked.verdict, len(checked.controls or ())) == (verdict, controls)
+
+
+@pytest.mark.parametrize(("acks", "is_added"), [("all", True), ("0", False)])
+def test_a_workload_adds_no_guarantee_to_a_system_without_one(acks, is_added):
+    plan = resolve_plan(Spec(workload="produce", settings={"acks": acks}))
+    promise = check_run._describe_guarantee(Spec(workload="eos"), plan.system, plan.spec.config)
+    assert ("exactly once" in promise) == is_added
+
+
+@pytest.mark.parametrize(("interval", "omits", "count"), [(0, True, 1), (0, False, 0), (50, True, 0)])
+def test_probes_are_said_to_be_off_only_if_the_schedule_turned_them_off(
+    check, monkeypatch, interval, omits, count
+):
+    monkeypatch.setattr(check_run, "omits_probes", lambda _: omits)
+    remarks = check(config={PROBE_INTERVAL.name: interval}).remarks
+    assert sum("the probes" in remark for remark in remarks) == count
+
+
+@pytest.fixture
+def loss_inputs(monkeypatch):
+    """Return the keyword arguments with which the loss is measured."""
+    inputs = {}
+    monkeypatch.setattr(impact, "add_loss", lambda service, *_, **given: inputs.update(given) or service)
+    return inputs
+
+
+@pytest.mark.parametrize(
+    ("recorded", "is_read_back"),
+    [
+        ({}, True),
+        ({"failures": [failure(ended_run=True)]}, False),
+        ({"failures": [failure(ended_run=True, excuse="it may exit")]}, False),
+        ({"problems": [Problem("", code=READS_SKIPPED)]}, False),
+    ],
+)
+def test_a_loss_is_a_lower_bound_if_the_run_ended_early(check, loss_inputs, recorded, is_read_back):
+    check(recording=Recording(**recorded), accept=("crash:*",))
+    assert loss_inputs["is_read_back"] == is_read_back
+
+
+def test_a_loss_is_measured_against_the_faults_that_deposed_a_leader(check, loss_inputs):
+    history = build(calls(12, value=1), act(0, "kill", 0.5))
+    check(result(anomaly("lost-write"), checker="canned"), history, settings={"acks": "all"})
+    assert loss_inputs["deposing"] == [SECOND / 2]
+
+
+def test_the_result_of_an_unregistered_checker_does_not_prevent_the_measures(check):
+    assert check(result(checker="of-a-plugin")).impact
+
+
+def test_the_wait_for_a_cpu_is_that_of_the_probes(check):
+    assert check(recording=Recording(probing=Probing(cpu_wait_share=0.5))).impact.cpu_wait_share == 0.5
+
+
+@pytest.mark.parametrize(
+    ("client", "driver", "count"), [("aiokafka", "", 1), ("confluent", "", 0), ("aiokafka", "mine", 0)]
+)
+def test_a_waiting_producer_is_measured_only_with_the_bundled_client(
+    check, monkeypatch, client, driver, count
+):
+    waiting = Measure("waiting", 1, "s")
+    monkeypatch.setattr(impact, "measure_waiting_producer", lambda _: [waiting])
+    checked = check(config={AWAITS_BROKER: True, "client": client}, driver=driver)
+    assert checked.impact.measures.count(waiting) == count
+
+
+@pytest.mark.parametrize(
+    ("system", "config", "count"), [("quorum", {}, 1), ("quorum", {"defaults": "real"}, 0), ("redis", {}, 0)]
+)
+def test_real_defaults_are_offered_only_if_they_exist_and_are_off(system, config, count):
+    assert (
+        len(impact.compare_defaults(registry.load("systems", system), {}, {"a": 1, **config}, {"a": 2}))
+        == count
+    )
 
 
 def stored(*pieces, allowed=False):
