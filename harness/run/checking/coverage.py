@@ -86,7 +86,7 @@ def _find_idle_network_faults(history: History, windows: Sequence[FaultWindow]) 
     """
     starts_by_kind: dict[str, list[Op]] = {}
     for op in history.injected_faults:
-        if op.type == "ok" and op.f in fault_kinds() and get_fault_kind(op.f).aimed_at == "links":
+        if op.type == "ok" and get_fault_kind(op.f).aimed_at == "links":
             params = op.value.get("params", {})
             if not (params.get("optional") or params.get(BEFORE_CRASH)):
                 starts_by_kind.setdefault(op.f, []).append(op)

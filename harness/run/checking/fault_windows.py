@@ -153,7 +153,7 @@ def _mark_overlapping(ended: _Begun, active: list[_Begun], now_ns: int) -> None:
     """
     released = ended.holds.difference(*(other.holds for other in active if other.effective))
     for other in active:
-        if other.verified is True and not other.effective and other.holds & released:
+        if other.verified is True and other.holds & released:
             other.effective = True
             other.since_ns = now_ns
             released -= other.holds
