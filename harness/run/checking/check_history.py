@@ -147,6 +147,7 @@ class _Request:
         if one.report.applied.order == "process":
             context, notes = self._drop_real_time(context)
 
+        # The schedule is unknown, so the faults that began stand in for it. A heal is not a second fault.
         fired = sum(1 for op in history.injected_faults if op.type == "invoke" and op.f in fault_kinds())
         with writing_dates_like(one.report.date_example or ""):
             result = compute_verdict(
@@ -175,6 +176,7 @@ class _Request:
         return context, notes
 
     def list_unchecked(self, one: Reading, checked: CheckedHistory) -> list[Unchecked]:
+        # Unchecked fields qualify only a pass. They must not replace the reason of another verdict.
         if not self.context.foreign or checked.result.verdict is not Verdict.VALID:
             return []
         kept = replace(one, history=checked.history)
@@ -210,6 +212,7 @@ def _check_with_fast_loader(
     path: Path, mapping: HistoryMapping, request: _Request, notify: Callable[[str], None] | None
 ) -> CheckedHistory | None:
     """Check a file without the general reader. Return None if the file needs it."""
+    # A loader keeps only what its own checker reads.
     if len(request.checkers) != 1:
         return None
     loader = FastLoader(_find_file(path), request.load_checkers()[0], request.context, mapping, notify)
@@ -244,6 +247,7 @@ def _find_reason_to_reread(
     result = checked.result
     if _is_rereadable_copy(one, loader) and any(check.measures.get(LEFT_OUT) for check in result.results):
         return "the checker left out some operations, whose records must be examined"
+    # A skipped field may be the key or the outcome, without which a healthy history looks invalid.
     if one.is_provisional and result.verdict is Verdict.INVALID:
         unused = ", ".join(one.report.unused_fields)
         return f"an unused field may explain an anomaly; if not, pass --ignore-field for {unused:.200}"
@@ -291,12 +295,14 @@ def _check_alternatives(
             continue
         result = check_other(alternative)
         other = result.verdict if result else None
+        # The anomalies are probably artifacts of the reading, so reporting them would be a false alarm.
         if alternative.is_implausible and verdict is Verdict.INVALID:
             raise _ambiguity_error(name, alternative, verdict, other)
 
         # If a likelier reading has other anomalies, a second wrong guess may cause them, so try each pair.
         is_likelier_guess = alternative.is_likelier and alternative in first.alternatives
         if is_likelier_guess and result and _has_other_anomalies(checked.result, result):
+            # A remark must not become a question. Omitting the pair with itself only saves a check.
             others = (one for one in first.alternatives if one is not alternative and not one.is_remark)
             pending += map(alternative.combine, others)
             checked = _note_alternative(checked, alternative, "invalid for another reason")
@@ -322,6 +328,7 @@ def draft_mapping(path: Path, checkers: Sequence[str], context: CheckContext, ma
 def _find_file(path: Path) -> Path:
     if not path.is_dir():
         return path
+    # If a run has lost its history, no other file in its directory may be checked instead.
     return path / store.HISTORY if (path / store.SPEC).exists() else reading.find_history_file(path)
 
 

@@ -112,6 +112,7 @@ def check_and_explain(
         with explaining(warnings):
             not_shown = merge_unshown(list_hazards(spec, system, checkers), found)
     if history.operations and spec.workload in registry.list_names("workloads"):
+        # An accepted early end leaves the verdict `valid`, although the final reads are missing.
         is_read_back = not unread_because and _is_read_back(checked, results, recording.phases)
         with explaining(warnings):
             impact = measure_impact(spec, system, history, context, results, is_read_back=is_read_back)

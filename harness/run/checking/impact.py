@@ -42,6 +42,7 @@ def measure_impact(
     config = fill_default_settings(workload, fill_default_settings(system, spec.config))
     given = merge_profile_with_user_settings(spec.profile, spec.settings, spec.system, system)
 
+    # A result need not have the name of a registered checker, and loading it would lose all measures.
     checkers = (result.checker for result in results if result.checker in registry.list_names("checkers"))
     waits = [
         wait for name in checkers for wait in registry.load("checkers", name).list_waits(history, context)
@@ -57,6 +58,7 @@ def measure_impact(
     )
 
     own = workload.measure(history, msgspec.structs.replace(context, config=config), results)
+    # The setting acts only on the bundled aiokafka client, so the waits of another say nothing about it.
     is_like_java = config.get(AWAITS_BROKER) and config["client"] == "aiokafka" and not spec.driver
     return msgspec.structs.replace(
         service,

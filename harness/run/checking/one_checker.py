@@ -132,4 +132,5 @@ def _is_read_of_unwritten_zero(anomaly: Anomaly, history: History) -> bool:
         indices = frozenset(anomaly.ops)
         reads = (o for o in history.operations if o.f.endswith(("read", "get")) and o.outcome == "ok")
         values = [read.value for read in reads if read.invoke.index in indices]
+    # `False` equals 0, but `--initial 0` would not explain it.
     return any(type(value) is int and value == 0 for value in values)

@@ -50,6 +50,7 @@ def find_stuck_clients(
             attempt = _find_attempt(anomaly, history, list(log.latest.values()))
         else:
             # A failure, such as a stall, has the attempt that was logged with it.
+            # A doubtful or excused failure can have the same signature, but it is not this anomaly.
             witnesses = (
                 witness
                 for failure, witness in zip(failures, log.witnesses, strict=False)
@@ -75,6 +76,7 @@ def _find_attempt(anomaly: Anomaly, history: History, attempts: Sequence[Attempt
         if attempt.invocation is None:
             continue
         invoked = history.ops[attempt.invocation]
+        # An attempt from long before the stall, or from after it, shows a client that was working.
         if attempt.time < earliest_ns or invoked.index > last_index:
             continue
         # The member of a group that polled last need not be the one that has the partition.
@@ -127,6 +129,7 @@ def _select_exchanges(attempt: Attempt, subject: str) -> tuple[LastExchange, ...
 
 def _describe_response(exchange: Exchange, attempt: Attempt) -> str | None:
     """Describe the state of an exchange when the attempt ended, or return None if it is no evidence."""
+    # The log fills in an exchange later, but a late response did not reach this operation.
     ended_ns = min(exchange.ended_ns or attempt.time, attempt.time)
     is_old = ended_ns < attempt.time - WINDOW_NS and not exchange.request.is_lasting
     if is_old or exchange.sent_ns < attempt.opened_ns:

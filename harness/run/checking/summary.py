@@ -33,6 +33,7 @@ def summarize_tested(
     than intended.
     """
     spec, end_ns = plan.spec, recording.phases.main_end_ns
+    # A given schedule replaces the nemesis, whose other faults are then not missing.
     requested = list_requested_fault_kinds(spec.nemesis, plan.schedule) if spec.schedule is None else ()
     overtaken = find_overtakings(history, plan.schedule.faults) if _may_overtake(plan) else None
     absences = [absence for absence in find_absences(history) if absence.is_extended]

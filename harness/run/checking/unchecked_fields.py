@@ -57,6 +57,7 @@ def list_unchecked(
     reading: Reading, checkers: Sequence[Checker], results: Sequence[Result], context: CheckContext
 ) -> list[Unchecked]:
     """Return the results and conditions that no checker read, and that the user has not declared."""
+    # A checker that does not declare what it reads may read every field.
     if any(checker.checked_results is None for checker in checkers):
         return []
     unread_results = _list_unread_results(reading.history, checkers, results, context)
@@ -81,11 +82,14 @@ def _list_unread_results(
 ) -> list[Unchecked]:
     """Return what the successful operations returned, as far as no checker read it."""
     unread: list[Unchecked] = []
+    # Only successes have results, so the filter only saves passes over the history.
     for f in (f for f, outcome in history.outcome_counts if outcome == "ok"):
         names = [_get_checker_name(checker, f, context) for checker in checkers]
         if any(map(_reads_result, checkers, results, names)):
             continue
         is_checked = partial(_is_checked, checkers, names, context)
+        # In a set with removals, an add that returns true says that the element was absent. Elsewhere it
+        # only acknowledges the add.
         is_set = "add" in names and any("remove" in checker.list_operations(context) for checker in checkers)
         unread += find_unread_results(history, f, is_checked, is_set=is_set)
     return unread
@@ -105,6 +109,7 @@ def _add_unread_fields(
         )
 
     unread = find_unread_fields(reading, checked, unread_results)
+    # The rejection of a write says something about the state only if the write has a condition.
     conditional = {field.operation for field in unread if any(CONDITION in guess for guess in field.guesses)}
     return [*unread, *find_rejections(reading, conditional)]
 
@@ -123,6 +128,7 @@ def check_guesses(fields: Sequence[Unchecked], recheck: Recheck, *, operations: 
     if operations > MAX_GUESSED_OPERATIONS:
         option = HistoryMapping(checks=first_guesses).format_as_command_line()
         notes.append(f"above {MAX_GUESSED_OPERATIONS:,} operations, no meaning is inferred, such as {option}")
+    # If all first guesses hold together, this saves a check for each group.
     elif recheck(first_guesses) is Verdict.VALID:
         checks = first_guesses
     else:
@@ -270,6 +276,8 @@ def _check_each_group(
         guess, fields = group[0].guesses[0], describe_fields(group)
         meaning = " and ".join(FIELD_MEANINGS[part] for part in guess.split(","))
         likely = [field.is_likely for field in group]
+        # Only the count of some operations, such as a delete, is a likely guess, and a write that also
+        # returns a count must not prevent the question.
         is_likely = any(likely) if guess == COUNT else all(likely)
         # Two kinds of version, such as a key's and the store's, need not agree with each other.
         is_mixed = VERSION in guess and len(families) > 1
