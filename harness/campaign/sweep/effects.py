@@ -86,7 +86,8 @@ def format_span(low: float, high: float, unit: str = "") -> str:
 
 
 def _count(low: float, high: float, noun: str) -> str:
-    return f"{format_span(low, high)} {noun}{'s' * (high != 1)}"
+    ending = "es" if noun.endswith(("ch", "s")) else "s"
+    return f"{format_span(low, high)} {noun}{ending * (high != 1)}"
 
 
 def _list_anomalies(cell: Cell) -> Iterator[Effect]:
