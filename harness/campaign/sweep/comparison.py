@@ -262,16 +262,19 @@ def _describe_shared_harm(contrasts: Sequence[Contrast], trials: int) -> Iterato
             yield f"Every configuration {what} {when}."
 
     # Listed only among the failures that are the same, a zone that no row survives would look harmless.
-    fatal = [
-        each.trial.failure.when
-        for each in contrasts
-        if each.trial.failure.zone
-        and each.worst.kind == (Harm.STOP, "writes")
-        and each.is_shared
-        and all(effect and effect.is_endless for effect in each.by_row.values())
-    ]
-    if fatal:
+    if fatal := [each.trial.failure.when for each in contrasts if _is_fatal_zone(each)]:
         yield f"Every configuration stops writes until healed {join_words(fatal)}."
+
+
+def _is_fatal_zone(contrast: Contrast) -> bool:
+    failure = contrast.trial.failure
+    if not (failure.zone and failure.schedule and contrast.is_shared):
+        return False
+    # After a lost majority of controllers, writes resume so late that the stop is not marked as endless.
+    down_s = max(fault.duration_ms or 0 for fault in failure.schedule.faults) / 1000
+    return contrast.worst.kind == (Harm.STOP, "writes") and all(
+        effect and (effect.is_endless or effect.low >= down_s) for effect in contrast.by_row.values()
+    )
 
 
 def _list_hazards(trials: Sequence[Trial], studied: Collection[str]) -> list[UnshownHazard]:

@@ -270,9 +270,9 @@ def test_ranges_that_overlap_are_no_difference(first, second):
         assert max(lower) < min(higher)
 
 
-@pytest.mark.parametrize("is_fatal", [True, False])
-def test_a_zone_that_no_row_survives_is_a_note(is_fatal):
-    comparison = compare(zone=[struck(21, until_healed=is_fatal)] * 2)
+@pytest.mark.parametrize(("stop_s", "is_fatal"), [(21, True), (35, True), (12, False)])
+def test_a_zone_that_no_row_survives_is_a_note(stop_s, is_fatal):
+    comparison = compare(zone=[struck(stop_s, until_healed=is_fatal)] * 2)
     assert (
         comparison.notes == ("Every configuration stops writes until healed when zone a is lost.",) * is_fatal
     )
