@@ -225,6 +225,8 @@ class FaultSpan(msgspec.Struct, frozen=True, omit_defaults=True):
     """How many of the writes in `lost` were sent only after this fault and those had ended."""
     client_wait_s: float | None = None
     """If only clients were cut off: the longest time for which one of them then got no result."""
+    is_client_wait_open: bool = False
+    """True if that wait went on when the next fault began or the main phase ended."""
 
 
 class Impact(msgspec.Struct, frozen=True, kw_only=True):

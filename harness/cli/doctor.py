@@ -135,18 +135,22 @@ def _format_machine(
     parts = {f"backend {name}": checks for name, checks in backends.items()}
     parts |= {f"{name} ({OPTIONAL[name]})": checks for name, checks in optional.items()}
     rows = [
-        ("ok" if met else "missing", part, what if met or not verbose else f"{what}: {fix}")
+        ("ok" if met else "missing", part, f"{what}: {fix}" if verbose and fix and not met else what)
         for part, checks in parts.items()
         for what, met, fix in checks
         if verbose or not met
     ]
 
     lines = [Line("note", registry.get_backend(name).describe_leftovers() or "") for name in usable]
+    if optional and not verbose:
+        # A library that works, but cannot be cached, is compiled again by every command.
+        loaded = (each for each in native.find_sources() if native.library(each) is not None)
+        lines += [Line("note", text or "") for text in dict.fromkeys(map(native.get_problem, loaded))]
     if verbose and optional:
         for name, checker in registry.load_available("checkers"):
             support = checker.describe_local_support()
             lines.append(Line("checker", f"{name} {support}" if support else ""))
-    if rows and not verbose:
+    if not verbose and any(fix and not met for checks in parts.values() for _, met, fix in checks):
         lines.append(Line("fix", "chaos doctor --verbose says how to add what is missing"))
     if usable:
         where = "" if "sim" in usable else f" --on {usable[0]}"
@@ -257,10 +261,11 @@ def _check_c_libraries() -> Checks:
     for source in native.find_sources():
         result = native.library(source) is not None, native.get_problem(source)
         groups.setdefault(result, []).append(f"{source.parent.name}/{source.name}")
-    return [
-        ("all libraries" if len(groups) == 1 else ", ".join(files), is_loaded, problem or "")
-        for (is_loaded, problem), files in groups.items()
-    ]
+    checks = []
+    for (is_loaded, problem), files in groups.items():
+        what = "all libraries" if len(groups) == 1 else ", ".join(files)
+        checks.append((f"{what}: {problem}" if problem else what, is_loaded, ""))
+    return checks
 
 
 def _check_backend_requirements(name: str, setting: str) -> list[tuple[str, bool, str]]:

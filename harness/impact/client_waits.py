@@ -37,13 +37,16 @@ def add_client_waits(impact: Impact, history: History, clients: int) -> Impact:
 
     def add_wait(span: FaultSpan) -> FaultSpan:
         hosts = span.identity.targets if span.identity else ()
+        # The next fault may prolong a wait, which is not this one's doing.
+        until_s = min((f.start_s for f in impact.faults if f.start_s > span.end_s), default=impact.end_s)
         waits = [
-            end_s - max(start_s, span.start_s)
+            (end_s - max(start_s, span.start_s), end_s == until_s)
             for host in hosts
-            for start_s, end_s in _list_waits(by_host[host], impact.end_s)
+            for start_s, end_s in _list_waits(by_host[host], until_s)
             if start_s <= span.end_s
         ]
-        return replace(span, client_wait_s=round(max([0.0, *waits]), 3))
+        wait_s, is_open = max([(0.0, False), *waits])
+        return replace(span, client_wait_s=round(wait_s, 3), is_client_wait_open=is_open)
 
     faults = tuple(add_wait(span) if _cuts_off_clients(span) else span for span in impact.faults)
     return replace(impact, faults=faults)

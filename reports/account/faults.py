@@ -93,7 +93,7 @@ def build_fault_table(
         shown = set(places)
     else:
         is_crowded = bool(anomalies) or only_output or len(rows) > MAX_ROWS
-        harmful = [place for place in places if not _is_harmless(rows[place])]
+        harmful = [place for place in places if _has_harmed_cluster(rows[place])]
         candidates = harmful if is_crowded and (harmful or only_output) else list(places)
         candidates.sort(key=lambda place: (bool(broken[place]), _rank(episodes[place], kinds)), reverse=True)
         shown = {*candidates[:MAX_ROWS], *_find_worst(episodes, kinds)}
@@ -265,7 +265,8 @@ def _list_harm(
     slowdowns = _list_slowdowns(episode, impact, only_failures=has_stop and not verbose)
     parts += slowdowns if verbose else slowdowns[:1]
     if (client_wait_s := _find_client_wait_s(episode.spans)) >= MIN_WAIT_S:
-        return [*parts, f"a client that was cut off waited {client_wait_s:.1f} s for a result"]
+        bound = "at least " * any(span.is_client_wait_open for span in episode.spans)
+        return [*parts, f"a client that was cut off waited {bound}{client_wait_s:.1f} s for a result"]
     waits = [span.longest_wait for span in episode.spans if span.longest_wait]
     longest = max(waits, key=lambda wait: wait.seconds, default=None)
     if longest and longest.seconds >= MIN_WAIT_S and (verbose or not has_stop):
@@ -331,6 +332,12 @@ def _describe_slowdown(during: Latency, usual: Latency | None, only_failures: bo
 
 def _is_harmless(row: FaultRow) -> bool:
     return not row.harm and all(cell == NO_STOP for cell in row.cells)
+
+
+def _has_harmed_cluster(row: FaultRow) -> bool:
+    """Return True unless the row shows nothing but the wait of clients that were cut off."""
+    has_client_wait = _find_client_wait_s(row.spans) >= MIN_WAIT_S
+    return len(row.harm) > has_client_wait or any(cell != NO_STOP for cell in row.cells)
 
 
 def _rank(episode: Episode, kinds: Sequence[str]) -> tuple[float, ...]:

@@ -69,7 +69,13 @@ def _describe_output(impact: Impact, *, is_in_table: bool) -> str:
         longest = Bounds(max(stop.low for stop in stops), max(highs) if len(highs) == len(stops) else None)
         parts.append(f"output stopped for {format_stop(longest)}")
 
-    if impact.own_output and impact.own_output.longest_s:
+    # A stop that one of the workload's crashes began, and a fault continued, is longer than both its parts.
+    pieces = [each.longest_s for each in (impact.output, impact.own_output, impact.read_requests) if each]
+    if impact.output and impact.reads and round(impact.reads.longest_s, 1) > round(max(pieces), 1):
+        whole = f"{impact.reads.longest_s:.1f} s"
+        stopped = f"prolonged a stop to {whole}" if parts else f"prolonged a stop of the output to {whole}"
+        parts.append(f"the test's own {own or 'pauses'} {stopped}, which no limit counts")
+    elif impact.own_output and impact.own_output.longest_s:
         seconds = f"{impact.own_output.longest_s:.1f} s"
         stopped = (
             f"stopped it for {seconds} at another time" if parts else f"stopped the output for {seconds}"

@@ -338,3 +338,26 @@ def test_price_and_figures_keep_the_output_apart_from_reads():
     assert [row[0] for row in list_price(with_output(21), with_output(4))] == ["output stopped"]
     (line,) = (line for line in print_lines(with_output(21), verbose=True) if line.startswith("outages"))
     assert line == "outages no write outage; no read outage"
+
+
+def test_a_wait_that_met_the_next_fault_is_a_lower_bound():
+    assert "waited at least 7.8 s" in " ".join(
+        print_lines(run(fault(client_wait_s=7.8, is_client_wait_open=True)))
+    )
+
+
+def test_beside_an_anomaly_a_row_with_only_the_wait_of_a_client_is_left_out():
+    impact = run(fault(10, "cut", client_wait_s=7.8), fault(30, "kill", writes=stop(30, 33)))
+    table = account.build_fault_table(impact, [{"name": "duplicate"}])
+    assert ([row.names for row in table.rows], table.footnote[:29]) == (
+        [("kill",)],
+        "--verbose lists 1 more fault.",
+    )
+
+
+@pytest.mark.parametrize(
+    ("whole_s", "text"), [(14.5, "prolonged a stop to 14.5 s"), (14.0, "for 2.0 s at another")]
+)
+def test_a_stop_that_the_workload_prolonged_is_also_shown_whole(whole_s, text):
+    stops = {"output": stop(10, 24), "own_output": stop(40, 42), "reads": stop(10, 10 + whole_s)}
+    assert text in " ".join(print_lines(run(fault(), read_requests=SERVED, own_crashes=1, **stops)))

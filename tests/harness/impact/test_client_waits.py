@@ -11,7 +11,7 @@ RECORD = [["t/0", 0, "a"]]
 
 
 def measure(*calls, kind="partition", targets=("client-1",)):
-    """Return the wait during a fault from 10 to 15 s, in a run of 30 s with two clients."""
+    """Return the wait during a fault from 10 to 15 s, in a run with two clients and a next fault at 20 s."""
     events = []
     for process, f, start, end, outcome, value in calls:
         events.append((start, {"process": process, "f": f, "type": "invoke"}))
@@ -24,6 +24,7 @@ def measure(*calls, kind="partition", targets=("client-1",)):
     other = FaultSpan(25, 26, "", identity=FaultIdentity(index=1, kind="partition", targets=(), name=""))
     impact = add_client_waits(Impact(start_s=0, end_s=30, faults=(*faults, other)), History(ops), 2)
     assert impact.faults[1].client_wait_s is None
+    assert impact.faults[0].is_client_wait_open == (impact.faults[0].client_wait_s == 9)
     return impact.faults[0].client_wait_s
 
 
@@ -43,8 +44,8 @@ def measure(*calls, kind="partition", targets=("client-1",)):
             [(1, "transfer", 11, 12, "ok", {"inputs": []}), (1, "transfer", 15, 16, "ok", {"inputs": [1]})],
             5,
         ),
-        ([(1, "send", 11, None, "", None)], 19),
-        ([(1, "send", 11, 40, "ok", "a")], 19),
+        ([(1, "send", 11, None, "", None)], 9),
+        ([(1, "send", 11, 40, "ok", "a")], 9),
     ],
 )
 def test_a_wait_lasts_from_the_first_attempt_in_the_fault_to_the_next_result(calls, seconds):
