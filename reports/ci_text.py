@@ -67,7 +67,8 @@ def _list_details(test: TestAccount) -> Iterator[str]:
         yield from ("", *format_table(table))
     yield from [""] * bool(test.tables and (test.details or test.seeds or test.notes))
     yield from format_lines(test.details)
-    for seed in test.seeds:
+    for place, seed in enumerate(test.seeds):
+        yield from [""] * bool(place)
         yield from wrap("  ", seed.heading, "    ")
         for block in format_failure(seed.failure) if seed.failure else ():
             yield from block

@@ -86,7 +86,7 @@ def build_index_account(root: Path, rows: Sequence[IndexRow], page: Path) -> Acc
     table = Table(("", "run", "result"), listed, footnote=f"The page has {older:,} more." * bool(older))
 
     failed = next((row for row in rows if row.summary.outcome == "failed"), None)
-    lines = [Line("page", str(page), is_command=True)]
+    lines = [Line("report", str(page), is_command=True)]
     if failed is not None:
         command = shlex.join(["chaos", "check", str(root / failed.name)])
         lines.insert(0, Line("next", f"see the latest failure: {command}", is_command=True))

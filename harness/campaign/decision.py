@@ -183,7 +183,9 @@ def describe_counts(found: Mapping[str, int], runs: int) -> str:
     names_by_count: dict[int, list[str]] = {}
     for name, count in found.items():
         names_by_count.setdefault(count, []).append(name)
-    first, *others = (f"{', '.join(names)} in {count}" for count, names in names_by_count.items())
+    # Without "each", anomalies that different runs found would read as those of one run.
+    groups = {count: ", ".join(names) + " each" * (len(names) > 1) for count, names in names_by_count.items()}
+    first, *others = (f"{names} in {count}" for count, names in groups.items())
     return "; ".join([f"{first} of {runs} runs", *others])
 
 

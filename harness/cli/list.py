@@ -145,7 +145,7 @@ def _format_overview() -> str:
     }
     systems, workloads, nemeses = (len(usable[group]) for group in GROUPS[:3])
     return format_answer(
-        f"chaos has {systems} systems, {workloads} workloads for clients, and {nemeses} nemeses for faults",
+        f"chaos has {systems} systems, {workloads} workloads, and {nemeses} ways to inject faults (nemeses)",
         Table((), [*_list_overview_rows(usable)]),
         [
             *broken,

@@ -138,7 +138,7 @@ def _print_result(result: ProgramSearch) -> None:
     notes = [Line("files", f"the program changed {format_names(result.files)}")] if result.files else []
     notes += [Line("not tried", format_names(result.untried_errors))] if result.untried_errors else []
     notes += [Line("note", note) for note in report.list_notes(result)]
-    notes += [Line("page", shorten_path(result.page), is_command=True)] if result.page else []
+    notes += [Line("report", shorten_path(result.page), is_command=True)] if result.page else []
     verdict = ": ".join(report.describe_outcome(result))
     # Scripts read the verdict in the last line.
     click.echo(format_answer(verdict, table, *map(_list_finding_lines, result.found), notes, [verdict]))

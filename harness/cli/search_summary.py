@@ -60,7 +60,7 @@ def format_summary(
     elif search.accept and not search.suite:
         options = f"--accept {' --accept '.join(search.accept)}"
         foot.append(Line("accept", f"if these findings are known, pass {options}", is_command=True))
-    foot += [Line("page", shorten_path(search.page), is_command=True)] if search.page else []
+    foot += [Line("report", shorten_path(search.page), is_command=True)] if search.page else []
 
     last = textwrap.shorten(verdict, get_width(), placeholder=" …", break_on_hyphens=False)
     table = _format_short_runs(search) if search.survey else _build_fault_table(search)
@@ -131,7 +131,7 @@ def _list_next_steps(search: Exploration) -> Iterator[Line]:
 
 def _list_limits(search: Exploration, spec: Spec, *, verbose: bool) -> Iterator[Line]:
     """Yield what qualifies the verdict: the system, what was left out, and the runs without a result."""
-    yield from (Line("model", model) for model in describe_models([spec]))
+    yield from (Line("system", model) for model in describe_models([spec]))
     yield from (Line("note", note) for note in list_notes(search.short_runs))
     if search.survey and not (search.sequences or search.crash_states or search.blocking):
         yield Line("not tried", "the deeper search, with its sequences of faults")

@@ -10,7 +10,7 @@ import msgspec
 
 from ...reports.account.failure import build_failure
 from ...reports.account.model import Table
-from ...reports.advice import Line
+from ...reports.advice import LABEL_WIDTH, Line
 from ...reports.findings import get_checker_results
 from ...reports.terminal import format_answer, format_failure
 from ..api.text.formatting import format_count
@@ -58,7 +58,7 @@ def format_text(shrunk: ShrinkResult, test: Path, rates: Rates | None, *, verbos
 
 
 def _build_table(shrunk: ShrinkResult, rates: Rates | None) -> Table:
-    rows = [["before", str(shrunk.before)], ["after", str(shrunk.final_size)]]
+    rows = [["before".ljust(LABEL_WIDTH - 1), str(shrunk.before)], ["after", str(shrunk.final_size)]]
     for row, rate in zip(rows, rates or (), strict=False):
         row.append(f"reproduced in {rate}" if rate.runs else "not repeated")
     return Table((), rows if shrunk.is_smaller_than_original else rows[:1])
@@ -68,7 +68,9 @@ def _list_notes(shrunk: ShrinkResult, verbose: bool) -> Iterator[Line]:
     if shrunk.interrupted:
         yield Line("stopped", "the search was interrupted, so a smaller run may fail too")
     elif shrunk.exhausted:
-        yield Line("stopped", "the budget is spent: increase --budget or --runs to continue")
+        yield Line(
+            "stopped", f"after {format_count(shrunk.runs, 'run')}: increase --budget or --runs to go on"
+        )
     if not shrunk.is_smaller_than_original:
         yield Line("note", f"nothing smaller failed in {format_count(shrunk.runs, 'run')}")
     if verbose:

@@ -185,6 +185,8 @@ def _print_details(results: Results) -> None:
 def _list_footer(results: Results) -> Iterator[Line]:
     asked, timed = results.matrix, results.timed.matrix
     specs = [cell_spec(timed, row, column, timed.seed) for row in timed.rows for column in timed.nemeses]
+    if results.comparison.differences and len(results.comparison.labels) == 2:
+        yield Line("table", "better and worse describe the second column, against the first")
     if asked.unmodelled:
         yield Line("ignored", f"chaos does not model {join_words(asked.unmodelled)}")
     if asked.question:
@@ -192,7 +194,7 @@ def _list_footer(results: Results) -> Iterator[Line]:
     if asked.about:
         yield Line("setup", asked.about)
     yield Line("tested", _describe_runs(results.timed, specs))
-    yield from (Line("model", model) for model in describe_models(specs))
+    yield from (Line("system", model) for model in describe_models(specs))
     if command := _format_confirmation(results.timed, results.comparison):
         yield Line("confirm", command, is_command=True)
 

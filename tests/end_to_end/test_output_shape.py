@@ -17,7 +17,7 @@ SMALL = "--system quorum --workload write-once --nemesis power-all --time-limit 
 LOSING = f"{SMALL} --set commitlog.sync=periodic"
 WEAK_STORE = "--system quorum --set W=1 --set conflict=lww"
 LABELLED = re.compile(r"  (\S.{9}) \S")
-NEXT_STEPS = {"next", "page", "report", "reproduce", "confirm"}
+NEXT_STEPS = {"next", "report", "reproduce", "confirm"}
 COMMANDS = {
     f"test {SMALL}": "valid: ",
     f"test {LOSING}": "invalid: lost-write ",
