@@ -110,7 +110,7 @@ def test_each_anomaly_and_each_limit_has_its_own_count(drawn):
 
     counts = {}
     for names, count in re.findall(r"([a-z, -]+) in (\d+)", lines.get("found", "")):
-        counts |= dict.fromkeys(names.strip().split(", "), int(count))
+        counts |= dict.fromkeys(names.strip().removesuffix(" each").split(", "), int(count))
     true = {found.name: sum(found in each.anomalies for each in runs) for found in (LOST, TWICE)}
     assert counts == {name: count for name, count in true.items() if count}
 
