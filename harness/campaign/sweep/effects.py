@@ -155,8 +155,10 @@ def _list_stops(cell: Cell) -> Iterator[Effect]:
                 length = f"for {'at least ' * (figure.at_most is None)}{format_span(figure.low, most, 's')}"
             else:
                 length = f"for {format_span(figure.low, figure.high, 's')}"
+            # A standard failure has an arbitrary length, but that of the user's schedule is worth its figure.
+            remark = f" ({length.removeprefix('for ')})" * (is_endless and cell.nemesis == SCHEDULE)
             length = "until healed" if is_endless else length
-            label = f"{subject} stop{'s' * (subject == 'output')} {length}"
+            label = f"{subject} stop{'s' * (subject == 'output')} {length}{remark}"
             if subject == "writes" and (stall := cell.figures.get(WAITING_PRODUCER)):
                 longer = "until healed" if stall.until_healed else format_span(stall.low, stall.high, "s")
                 label += f" ({longer} for {WAITS_FOR_SENDS})"
