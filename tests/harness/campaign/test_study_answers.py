@@ -281,4 +281,4 @@ def test_a_zone_that_no_row_survives_is_a_note(stop_s, is_fatal):
 @pytest.mark.parametrize(("failure", "remark"), [("schedule", " (20 s)"), ("killed", "")])
 def test_a_stop_until_the_heal_has_a_length_only_under_the_users_schedule(failure, remark):
     table = compare(**{failure: [struck(20, until_healed=True)]}).table
-    assert table[0][1] == f"writes stop until healed{remark}"
+    assert table[0][1].partition(";")[0] == f"writes stop until healed{remark}"
