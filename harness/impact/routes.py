@@ -70,7 +70,10 @@ class Routes:
             users = self._users[request.list_keys()[0]]
             if isinstance(users[0], int) and len(users) > 1 and len(set(users)) == 1:
                 victims.add(users[0])
-        struck = {node for strike in self._list_strikes(fault) for node in strike.nodes}
+        # The clients of a node that was struck earlier may have moved to this one.
+        struck = {
+            node for strike in self._faults.strikes if strike.time <= fault.end for node in strike.nodes
+        }
         return len(victims) > ceil(len(self._faults.absences) / max(1, self._nodes)) * len(struck)
 
     def _list_strikes(self, fault: Span) -> list[Strike]:

@@ -7,8 +7,11 @@ from tests.seeds import seeds
 
 pytestmark = pytest.mark.long
 
+MOVED_CLIENTS = 20002
+"""A healthy store whose clients leave one paused node for another, which is paused later."""
 
-@pytest.mark.parametrize("seed", seeds(400, at_once=50))
+
+@pytest.mark.parametrize("seed", [*seeds(400, at_once=50), MOVED_CLIENTS])
 def test_limits_and_bounds_agree_with_the_truth(seed):
     example = draw_example(seed)
     result, world = run_example(example)
