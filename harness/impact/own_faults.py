@@ -15,6 +15,8 @@ TIMEOUTS_MS = {
     "log-transactions": ("transaction.timeout.ms", 60_000),
 }
 """For each capability, the setting after which the brokers give up on a client, and Kafka's default."""
+HANG = "group.hang.ms"
+"""With this setting, a stall is the failure under test, so what it costs must count."""
 REBALANCE = 5 * SECOND
 """The time that a group may then need to notice that, and to reassign the partitions."""
 
@@ -46,7 +48,7 @@ def list_own_faults(history: History, config: Mapping[str, Any], requires: Colle
         # A producer of inputs crashes without a plan, and holds up no consumer.
         if planned.get("plan") == "leave" or ("plan" in planned and has_crashed(operation)):
             faults.append(OwnFault(Span(end, end), end + recovery))
-        elif has_stalled(operation):
+        elif has_stalled(operation) and not config.get(HANG):
             faults.append(OwnFault(Span(operation.start, end), end + recovery))
         elif "hold_ms" in planned:
             # The rest of the operation may have waited for the brokers.

@@ -148,7 +148,7 @@ def test_a_killed_producer_stops_the_output_only_until_its_transaction_times_out
 def test_a_hung_consumer_stops_its_partition_until_it_is_evicted(tmp_path):
     """It hangs for 15 s. The others learn of the rebalance at their next heartbeat, within 3 s."""
     impact = measure_impact("consumer hung", "group", {"max.poll.interval.ms": 5_000}, tmp_path)
-    assert 5 <= summarize_impacts([impact])["reads stopped"].median <= 10
+    assert 5 <= summarize_impacts([impact])["output stopped"].median <= 10
 
 
 @pytest.mark.long

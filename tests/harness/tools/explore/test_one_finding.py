@@ -99,7 +99,7 @@ def test_search_stops_at_a_crash_in_two_workloads_unless_it_is_resumed(tmp_path,
     lines = format_summary(exploration, server.spec, findings, verdict).splitlines()
     assert (len(findings), lines[0], lines[-1]) == (1, verdict, verdict)
     assert "  next       fix the crash in log.add first, and search again:" in lines
-    assert all(len(line) <= 100 for line in lines if "chaos test" not in line)
+    assert not [line for line in lines if len(line) > 100 and " chaos " not in line]
 
     resumed = Server(tmp_path, respond, journal=server.survey.records, missing={"compare-and-set"})
     assert {job.cell.workload for job in resumed.jobs if job.cell.has_faults} == {"set"}
