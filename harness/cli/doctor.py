@@ -29,6 +29,7 @@ from ..run.stored.store import DEFAULT_ROOT
 from ..tools.compose import settings as compose_settings
 from . import options
 from .help_sections import SectionedCommand
+from .output import MAIN_JOB
 from .unused_options import warn_about_ineffective_flags
 
 if TYPE_CHECKING:
@@ -38,7 +39,6 @@ CHECKED_SETTINGS = {compose_settings.NAME: compose_settings.HELPER_IMAGE.name, "
 """The setting that each backend's check takes as its argument."""
 OPTIONAL = {"C code": "faster checks", "disk layer": "disk faults"}
 """The parts that chaos can do without, and what they are for."""
-MAIN_JOB = "chaos test --nemesis partition --workload eos"
 
 Checks = Sequence[tuple[str, bool, str]]
 """For each requirement: its name, whether it is met, and its fix."""

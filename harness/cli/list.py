@@ -19,6 +19,7 @@ from ..api.settings import ANY, Setting, Value
 from ..run.planning.nemesis_names import NEMESIS_ALIASES
 from ..run.planning.plan import list_declared_settings
 from . import options
+from .output import MAIN_JOB
 from .purposes import OTHER, PURPOSES, WORKLOAD_PURPOSES, find_obstacles, group_by_purpose
 from .unused_options import warn_about_ineffective_flags
 
@@ -150,7 +151,7 @@ def _format_overview() -> str:
         [
             *broken,
             Line("more", "chaos list nemeses describes each one, as do systems, workloads and checkers"),
-            Line("next", "chaos test --nemesis partition --workload eos", is_command=True),
+            Line("next", MAIN_JOB, is_command=True),
         ],
     )
 

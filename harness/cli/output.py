@@ -23,6 +23,9 @@ from ..run.secrets import mask_secrets_in_spec
 from ..run.stored.stored_code import load_system_safely
 from .options import is_verbose
 
+MAIN_JOB = "chaos test --nemesis partition --workload eos"
+"""The first test that a command suggests to a new user."""
+
 
 def print_models(specs: Iterable[Spec]) -> None:
     for model in describe_models(specs):

@@ -39,7 +39,7 @@ def waive_flaws(
 
 def _is_waived(anomaly: Anomaly, accepted: Collection[str]) -> bool:
     flaw = anomaly.flaw
-    # A suspected or contested flaw may stand in for a new bug, which accepting it would hide.
+    # If the flaw is only suspected or is contested, the cause may be a new bug, which a waiver would hide.
     if not flaw or not flaw.proven or flaw.contested:
         return False
     return all(is_accepted(f"{FLAW}:{name}", accepted) for name in flaw.names)

@@ -147,7 +147,7 @@ class _Request:
         if one.report.applied.order == "process":
             context, notes = self._drop_real_time(context)
 
-        # The schedule is unknown, so the faults that began stand in for it. A heal is not a second fault.
+        # The schedule is unknown, so count the faults that began instead. A heal is not a second fault.
         fired = sum(1 for op in history.injected_faults if op.type == "invoke" and op.f in fault_kinds())
         with writing_dates_like(one.report.date_example or ""):
             result = compute_verdict(
