@@ -92,8 +92,8 @@ def list_edits(function):
                     yield Edit(test, node, "ifs", _omit(test, node.ifs), True)
         elif isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("min", "max"):
             for value in node.args if len(node.args) > 1 else ():
-                # A single argument would be taken for a collection.
-                yield Edit(value, node, "args", 2 * _omit(value, node.args), None)
+                # The rest goes into a list, because a single argument would be taken for a collection.
+                yield Edit(value, node, "args", [ast.List(_omit(value, node.args), ast.Load())], None)
 
 
 class _Watch(ast.NodeTransformer):

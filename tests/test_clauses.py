@@ -14,12 +14,20 @@ def is_late(waited, limit, is_excused):
 
 def clamp(value):
     return max(value, 0)
+
+
+def cap(values, limit):
+    rest = iter(values)
+    return min(limit, max(rest, default=limit))
 """
 TESTS = """\
-from rules import clamp, is_late
+from rules import cap, clamp, is_late
 
 def test_positive():
     assert clamp(1) == 1
+
+def test_argument_that_uses_up_an_iterator():
+    assert (cap([1], 2), cap([3], 2)) == (1, 2)
 
 def test_limit():
     assert is_late(3, 2, False) and not is_late(1, 2, False)
@@ -42,7 +50,7 @@ def test_untested_clauses_are_listed_and_changed_lines_are_selected(tmp_path):
     whole = run(*command)
     assert whole.returncode == 1
     assert "rules.py:2: decides in no test: not is_excused" in whole.stdout
-    assert "4 clauses: 2 needed, 1 no test fails, 1 decides in no test" in whole.stdout
+    assert "6 clauses: 4 needed, 1 no test fails, 1 decides in no test" in whole.stdout
 
     run("git", "init")
     run("git", "add", "rules.py")
