@@ -85,6 +85,10 @@ def test_doubt_lies_within_the_fault_that_a_request_met(start, end, high):
     assert bound(call(0, "write", start, end, "info", key="k")) == high
 
 
+def test_request_that_never_returns_is_in_doubt_until_the_end():
+    assert bound(call(0, "write", 19, END, key="k")[:1]) == 20
+
+
 def test_request_that_outlasts_the_main_phase_counts_in_full():
     assert bound(call(0, "write", 19, END + 2, "info", key="k")) == 22
 
@@ -116,6 +120,12 @@ def test_probe_that_was_added_speaks_only_from_then_on():
     ]
     outages = [measure(probing, build(events), nodes=2).writes.bounds for events in ([], fail(12))]
     assert outages == [(2, 2), (2, 10)]
+
+
+@pytest.mark.parametrize(("failed", "high"), [(12, 10), (15, 2.498)])
+def test_probe_that_was_added_shares_no_outage_while_it_is_served(failed, high):
+    probing = probe(down(14, 16), has_all_shards=False, added={"a": ns(0)})
+    assert bound(fail(failed), probing) == high
 
 
 @pytest.mark.parametrize(
@@ -189,6 +199,26 @@ def test_one_of_two_nodes_has_only_half_of_the_clients(victims, fields, sharers,
     assert bound(events, with_detour()) == high
 
 
+@pytest.mark.parametrize(("start", "high"), [(2, 0), (25, 10)])
+def test_only_an_earlier_fault_can_have_moved_clients_to_the_struck_node(start, high):
+    value = {"fault": 9, "targets": ["n2"], "verified": True}
+    events = ok(13, "other", process=3 + 4)
+    events += call("nemesis", "kill", start, start, value=value)
+    events += call("nemesis", "restart", start + 2, start + 2, value=value)
+    for process in range(3):
+        events += [*ok(5, process, process=process), *fail(12, process, process=process)]
+    assert bound(events, with_detour()) == high
+
+
+@pytest.mark.parametrize(
+    ("dead", "live", "high"), [({"node": "n1"}, {"node": "n2"}, 2), ({"process": 0}, {"process": 1}, 10)]
+)
+def test_trouble_at_a_live_node_does_not_put_the_keys_of_a_dead_one_in_doubt(dead, live, high):
+    events = [*ok(5, "a", **dead), *fail(12, "a", **dead)]
+    events += [*ok(11, "b", **live), *fail(12.5, "b", **live), *ok(13, "b", **live)]
+    assert bound(events, with_detour(), nodes=4) == high
+
+
 # Faults at the clients
 
 
@@ -210,6 +240,11 @@ def bound_at_client(events, kind, faults=((10, 20),), **params):
 )
 def test_fault_at_a_client_excuses_only_what_it_can_do(kind, params, high):
     assert bound_at_client(fail(15, process=1), kind, **params) == high
+
+
+@pytest.mark.parametrize(("process", "high"), [(1, 0), ("main", END)])
+def test_process_without_a_number_is_on_no_struck_host(process, high):
+    assert bound_at_client(fail(15, process=process), "pause") == high
 
 
 def test_killed_client_is_excused_for_the_request_that_it_was_making():
@@ -238,6 +273,12 @@ def test_delay_at_a_client_excuses_a_wait_in_proportion(latency_ms, outcome, hig
 @pytest.mark.parametrize(("value", "high"), [([0] * 20, 0), (0, 14)])
 def test_delay_adds_up_over_the_keys_of_a_request(value, high):
     assert bound_at_client(call(1, "write", 12, 14, key="k", value=value), "slow", latency_ms=40) == high
+
+
+@pytest.mark.parametrize(("served", "high"), [(11, 19), (13, 13)])
+def test_success_of_a_slow_client_ends_no_later_doubt(served, high):
+    events = [*ok(served, process=1), *fail(12, process=2)]
+    assert bound_at_client(events, "slow", latency_ms=400) == high
 
 
 def test_delay_at_a_client_excuses_nothing_before_it_begins():
@@ -296,6 +337,15 @@ def test_only_the_same_rejection_is_usual(before, during, high):
     assert bound([*cas(5, *before), *cas(12, *during)]) == high
 
 
+@pytest.mark.parametrize(("error", "high"), [("conflict", 0), ("unavailable", 10)])
+def test_rejection_is_usual_at_any_key(error, high):
+    def reject(now, key, error):
+        invoke, (time, done) = fail(now, key, f="cas")
+        return [invoke, (time, done | {"error": error})]
+
+    assert bound([*reject(5, "a", "conflict"), *reject(12, "b", error)]) == high
+
+
 # Stalls
 
 
@@ -344,8 +394,10 @@ def test_brief_stall_is_a_wait_until_the_next_success_or_the_end(events, seconds
 @pytest.mark.parametrize(
     ("f", "extra", "seconds"), [("write", {}, 0.4), ("read", {}, 0), ("write", {"plan": "work"}, 0)]
 )
-def test_longest_wait_of_writes_is_that_of_a_plain_write(f, extra, seconds):
-    writes = measure(probe(), build(call(0, f, 12, 12.4, key="k", **extra))).writes
+@pytest.mark.parametrize("has_all_shards", [True, False])
+def test_longest_wait_of_writes_is_that_of_a_plain_write(f, extra, seconds, has_all_shards):
+    history = build(call(0, f, 12, 12.4, key="k", **extra))
+    writes = measure(probe(has_all_shards=has_all_shards), history).writes
     assert (round(writes.longest_wait_s, 1), round(writes.longest_wait_at_most_s, 1)) == (seconds, seconds)
 
 

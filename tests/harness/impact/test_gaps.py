@@ -4,7 +4,7 @@ import pytest
 from test_outages import END, ns
 
 from chaos_harness.harness.api.probes import Wait
-from chaos_harness.harness.impact.latency import Samples
+from chaos_harness.harness.impact.latency import Samples, get_percentile_ms
 from chaos_harness.harness.impact.outages import (
     Backlog,
     Gap,
@@ -62,7 +62,9 @@ def test_longest_silence_is_that_of_the_worst_unit():
         ([wait(1, withdrawn=3), wait(5, withdrawn=6.5)], (1, 3)),  # Nothing waited in between.
         ([wait(1, withdrawn=3), wait(5)], (5, 9)),
         ([wait(1, withdrawn=6), wait(2, withdrawn=3)], (1, 6)),
+        ([wait(1, withdrawn=6), wait(2, withdrawn=3), wait(6.5, withdrawn=8)], (1, 8)),
         ([wait(1, withdrawn=9.5)], (1, 9)),
+        ([wait(1, withdrawn=4), wait(8, withdrawn=20)], (1, 4)),  # Only a second of the last is in the gap.
         ([wait(1, failed=2), wait(2, withdrawn=4)], (1, 4)),
     ],
 )
@@ -137,6 +139,11 @@ def test_latency_outside_faults_omits_work_that_ran_into_one(last, count, share)
     samples = Samples("write", [*(wait(start, start) for start in range(1, 6)), last])
     latency = samples.measure_outside(Spans([span(10, 20)]), span(0, END))
     assert (latency.samples, latency.failed_share) == (count, share)
+
+
+@pytest.mark.parametrize(("share", "milliseconds"), [(0, 1_000), (0.5, 1_000), (0.51, 2_000)])
+def test_percentile_has_the_nearest_rank(share, milliseconds):
+    assert get_percentile_ms([ns(1), ns(2)], share) == milliseconds
 
 
 def test_span_within_another_does_not_shorten_it():

@@ -41,6 +41,14 @@ def test_only_a_write_can_be_a_lost_write():
     assert record("read").measure([report(affected=1, writes=(0,))]).loss.longest_s is None
 
 
+@pytest.mark.parametrize(("events", "time"), [(2, 1.01), (1, 1)])
+def test_lost_write_without_a_response_is_dated_by_its_invocation(events, time):
+    recorder = record("add")
+    del recorder.ops[events:]
+    (group,) = recorder.measure([report("vanished-read", affected=1, writes=(0,))]).loss.groups
+    assert group.start_s == time
+
+
 def test_count_stands_without_a_checker_that_is_known_to_find_losses():
     assert not record("add").measure([report(checker="mine", affected=1, writes=(0,))]).loss.is_lower_bound
 
@@ -50,6 +58,7 @@ def test_count_stands_without_a_checker_that_is_known_to_find_losses():
     [
         (Result(checker="log", verdict=Verdict.VALID), True),
         (Result(checker="linearizable", verdict=Verdict.VALID), True),
+        (Result(checker="program", verdict=Verdict.VALID), True),
         (Result(checker="mine", verdict=Verdict.VALID), False),
         (Result(checker="log", verdict=Verdict.INVALID, otherwise="nothing was read"), False),
         (report("nonlinearizable", "linearizable", allowed=True), True),  # The settings permit stale reads.
@@ -112,6 +121,28 @@ def test_only_acknowledged_writes_to_its_partition_interrupt_a_loss(f, key, outc
         recorder.call(7 + number / 10, "send", key="t/9")
     loss = recorder.measure([report(affected=2, writes=(first, last))], ((0, 20),)).loss
     assert round(loss.longest_s) == seconds
+
+
+@pytest.mark.parametrize(("shard", "seconds"), [("a", 1), ("b", 5)])
+def test_send_without_a_key_belongs_to_the_shard_that_answered(shard, seconds):
+    recorder = Recorder()
+    first = recorder.call(1, "send", shard="a")
+    for number in range(10):
+        recorder.call(2 + number / 10, "send", shard=shard)
+    last = recorder.call(6, "send", shard="a")
+    for number in range(100):
+        recorder.call(7 + number / 10, "send", shard="c")
+    loss = recorder.measure([report(affected=2, writes=(first, last))], ((0, 20),)).loss
+    assert round(loss.longest_s) == seconds
+
+
+@pytest.mark.parametrize(("gone", "seconds"), [(50, 0.1), (80, 3.1)])
+def test_loss_may_go_on_until_a_later_write_if_one_fault_may_have_lost_both(gone, seconds):
+    def get_shard(number):
+        return "a" if number in (50, 80) else "b"
+
+    impact = lose([50, 80], ((5, 6), (7, 9)), [(50, gone), (80, 80)], get_shard, deposing=[])
+    assert impact.loss.bounds_s[1] == seconds
 
 
 @pytest.mark.parametrize(("cited", "count", "is_lower_bound"), [((0, 0), 1, False), ((0, 2), 1, True)])

@@ -60,6 +60,20 @@ def test_input_waits_for_its_first_receipt(events, wait):
     assert follow([*SEND, *events]) == [wait]
 
 
+@pytest.mark.parametrize("record", ["abc", ["t/0", 0, "abc"]])
+def test_record_is_a_value_or_ends_with_one(record):
+    events = [*call(0, "send", 1, 2, key="t/0", value="abc"), *call(1, "poll", 4, 5, value=[record])]
+    assert follow(events) == [("t/0", 2, 5, 0)]
+
+
+@pytest.mark.parametrize(
+    ("group", "waits"), [("g", [("g t/0", 2, 5, 0)]), ("h", [("g t/0", 2, 5, 0), ("h t/0", 2, None, 0)])]
+)
+def test_input_waits_in_each_group(group, waits):
+    events = [*SEND, *call(1, "poll", 4, 5, value=[RECORD], group="g"), *call(2, "poll", 6, 7, group=group)]
+    assert follow(events) == waits
+
+
 @pytest.mark.parametrize("value", [None, {"a": 1}])
 def test_turn_without_records_receives_no_input_of_that_text(value):
     events = [*call(0, "send", 1, 2, key="t/0", value=str(value)), *call(1, "poll", 4, 5, value=value)]

@@ -50,6 +50,20 @@ def test_only_what_the_workload_did_is_excused(own, counted, excused):
     assert get_seconds(impact.reads) == (7, 7) and get_seconds(impact.read_requests) == (0, 0)
 
 
+@pytest.mark.parametrize(("hang_ms", "counted"), [(0, 0), (2_000, 7)])
+def test_stall_counts_if_it_is_the_failure_under_test(hang_ms, counted):
+    stall = call(2, "consume", 9.95, 12, plan="stall", stall_ms=2_000)
+    history = build([*consume(0.2, lambda now: 10 <= now < 17, successor=4), *stall], ())
+    impact = measure(probe(), history, "group", settings={**SETTINGS, "group.hang.ms": hang_ms})
+    assert get_seconds(impact.output) == (counted, counted)
+
+
+@pytest.mark.parametrize(("crash", "has_own_faults"), [(12, True), (27, False)])
+def test_row_says_whether_the_workload_crashed_during_its_stop(crash, has_own_faults):
+    own = call(2, "consume", crash, crash, "info", plan="crash")
+    assert run(own, 17, probe(down(10, 13)), ((10, 14),)).faults[0].has_own_faults == has_own_faults
+
+
 @pytest.mark.parametrize(("until", "counted"), [(18.5, 0), (25, 7)])
 def test_system_must_get_over_a_crash_within_its_timeouts(until, counted):
     assert get_seconds(run(CRASH, until).output) == (counted, counted)
@@ -76,6 +90,7 @@ def test_output_that_never_resumes_has_no_upper_bound(own, high):
         (probe(down(10, 13)), {}, (3, 7)),
         (probe(), {"target": "client-2", "kind_of_fault": "pause"}, (4, 7)),
         (probe(), {"kind_of_fault": "flaky"}, (0, 7)),
+        (probe(), {"kind_of_fault": "partition"}, (0, 0)),  # The probes would have noticed any harm.
     ],
 )
 def test_fault_that_does_harm_is_not_hidden_by_a_crash(probing, fault, bounds):
@@ -164,6 +179,9 @@ def split(possible, proven, harm=(), is_unfinished=False):
         (((12, 15), None, [(12, 13)]), [((12, 15), None, False)]),
         (((12, 15), (12, 14), [(12, 16)]), [((12, 15), (12, 14), False)]),
         (((12, 15), (12, 15), [(16, 17)]), []),
+        (((12, 17), (12, 17), [(9, 13)]), [((12, 17), (12, 17), False)]),  # The output ran after the crash.
+        (((10.5, 17), (10.5, 17), [(9, 13)]), [((10.5, 17), (10.5, 13), False)]),
+        (((5, 10), None, [(12, 13)], True), [((5, 10), None, True)]),
         (((5, 15), None, (), True), [((5, 10), None, False), ((15, 15), None, True)]),
         (((12, 18.5), None, (), True), [((18, 18.5), None, True)]),
     ],

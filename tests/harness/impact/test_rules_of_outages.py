@@ -11,7 +11,13 @@ from chaos_harness.harness.api.impact import NO_READS
 from chaos_harness.harness.api.probes import Probing, Wait
 from chaos_harness.harness.impact.evidence import get_main_phase
 from chaos_harness.harness.impact.outages import Backlog, find_gaps
-from chaos_harness.harness.impact.service import collect_probes, collect_requests, list_faults, omit_start_up
+from chaos_harness.harness.impact.service import (
+    collect_probes,
+    collect_requests,
+    list_faults,
+    measure_service,
+    omit_start_up,
+)
 from chaos_harness.harness.impact.spans import Span
 from chaos_harness.harness.impact.traffic import Request, list_requests
 
@@ -72,6 +78,7 @@ def list_rows(respond, faults, kind="writes"):
         ((5, 12), ((10, 20),), [2]),  # The outage was there before the fault.
         ((9.5, 12), ((10, 20),), [2.5]),
         ((5, 10.5), ((10, 20),), [0]),
+        ((9, 10), ((10, 20),), [0]),  # It ended as the fault began.
         ((5, 8), ((2, 9), (10, 20)), [3, 0]),
         ((9.5, 12), ((9.7, 20), (10, 20)), [2.5, 2.5]),
         ((10.2, 14), ((10.1, 20), (10.3, 20)), [3.5, 3.5]),  # No probe came between the cut and the kill.
@@ -79,6 +86,30 @@ def list_rows(respond, faults, kind="writes"):
 )
 def test_row_has_the_part_of_an_outage_that_its_fault_can_have_caused(stop, faults, seconds):
     assert list_rows(down(*stop), faults) == seconds
+
+
+@pytest.mark.parametrize(("faults", "high"), [(((10.2, 20),), 3.998), (((10, 20), (10.2, 20)), 3.8)])
+def test_upper_bound_of_a_row_begins_at_the_last_success_unless_a_fault_came_before(faults, high):
+    assert measure(probe(down(10.2, 14)), build(faults=faults)).faults[-1].writes.bounds == (3.5, high)
+
+
+@pytest.mark.parametrize(("start", "rows"), [(11, []), (14, [(14, 20)])])
+def test_unprovoked_row_omits_the_outage_of_a_fault_that_it_overlaps(start, rows):
+    def respond(now, unit):
+        return (down(10, 16) if unit == "a" else down(start, 20))(now, unit)
+
+    impact = measure(probe(respond, "ab"), build(faults=((10, 11),)))
+    assert [(row.start_s, row.end_s) for row in impact.unprovoked] == rows
+
+
+def test_row_of_an_injected_fault_has_its_identity():
+    (row,) = measure(probe()).faults
+    assert (row.identity.kind, row.identity.targets) == ("kill", ("n1",))
+
+
+def test_probes_alone_give_an_outage_without_a_longest_wait():
+    writes = measure_service(build(), collect_probes(probe(down(10, 14)), has_output=False)).writes
+    assert (writes.longest_s, writes.longest_wait_s) == (4, None)
 
 
 def test_output_that_stops_after_a_cut_and_a_kill_belongs_to_both():
@@ -147,6 +178,12 @@ def test_record_of_the_final_phase_bounds_the_last_silence_of_reads():
     events = [*call(1, "poll", 27, 27, value=["a"]), *call(1, "poll", END + 2, END + 2, value=["b"])]
     (_, last) = find_gaps(collect(events, "produce").backlogs["reads"])
     assert (last.possible, last.proven) == ((ns(27), ns(END + 2)), None)
+
+
+@pytest.mark.parametrize(("time", "start"), [(27, ns(27)), (END + 2, ns(END) - 1)])
+def test_wait_for_a_record_begins_when_it_arrives_or_else_within_the_main_phase(time, start):
+    (wait,) = collect(call(1, "poll", time, time, value=["a"]), "produce").backlogs["reads"].waits
+    assert (wait.start, wait.done) == (start, ns(time))
 
 
 @pytest.mark.parametrize(("probed", "observed"), [((-1, END + 1), (-1, END + 1)), ((1, END - 1), (0, END))])
