@@ -26,6 +26,7 @@ MARGIN_S = 5.0
 
 def add_client_waits(impact: Impact, history: History, clients: int) -> Impact:
     """Return the impact with `client_wait_s` for each partition that cut off only clients."""
+    # This only saves time.
     if not any(map(_cuts_off_clients, impact.faults)):
         return impact
 

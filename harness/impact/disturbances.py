@@ -64,6 +64,7 @@ def sort_faults(history: History, spans: Sequence[Span], end: int, clients: int)
         return Span(fault.earliest_start, ended)
 
     def list_delays(among: Iterable[FaultInterval]) -> list[Delay]:
+        # The filter only saves time.
         return [Delay(get_span(fault), _get_delay(fault)) for fault in among if _get_delay(fault)]
 
     by_slot = [[f for f in faults if host in f.targets] for host in make_client_host_names(clients)]
@@ -90,6 +91,7 @@ def _stops_target(fault: FaultInterval) -> bool:
 
 
 def _breaks_links(fault: FaultInterval) -> bool:
+    # The probes notice the harm of a complete cut. Without any, it must not make an own fault's stop count.
     return (
         fault.fault_kind_definition.aimed_at == "links" and not _stops_target(fault) and fault.kind != "slow"
     )
@@ -129,6 +131,7 @@ def excuse_struck(requests: Sequence[Request], faults: Disturbances, end: int) -
         is_struck = excuses[slot].overlaps(*wait) and rest < MIN_OUTAGE
 
         if done is not None:
+            # A wait that began after its own end would pass for a success after a later trouble.
             start = done if is_struck else min(done, request.wait.start + delay)
             yield request._replace(wait=replace(request.wait, start=start))
         # A delay can make a request time out, but cannot make it fail at once.

@@ -162,10 +162,12 @@ def _measure_waits(
     for name, kind in REQUEST_KINDS.items():
         alike, probes = [request for request in plain if request.kind == kind], by_kind.get(kind)
         low = find_longest_wait(await_responses(alike, span)).low
+        # A success within a second raises no doubt, but the upper bound must still include its wait.
         wait = WaitBounds(low, max(low, doubts.find_longest(kind)))
         stalls[name] = doubts.list_stalls(kind)
 
         # The probes can rule out a stall only if they cover every shard.
+        # `probing` only narrows the type.
         if probes and probing and probing.has_all_shards:
             wait = _limit_to_silence(wait, alike, probes, is_log)
             # Damage to a file can stall one partition of a log without stopping the probes' partitions.

@@ -150,6 +150,7 @@ def _list_lost(
     tally: _Tally, writes: Mapping[int, Operation], history: History, episodes: Sequence[_Episode]
 ) -> Iterator[_Write]:
     """Yield each lost write that a checker has identified, with the faults that may have lost it."""
+    # The filter only narrows the type.
     cited = (end for windows in tally.windows.values() for window in windows for end in window if end)
     times = {index: event.time for index, event in history.get_events(cited).items()}
     for index, windows in tally.windows.items():
@@ -283,6 +284,7 @@ def _list_covers(
     lost_invocations = {write.invocation for write in lost}
     survivors: dict[str, list[int]] = defaultdict(list)
     for index, operation in writes.items():
+        # `completion` only narrows the type.
         if operation.outcome == "ok" and operation.completion and index not in lost_invocations:
             survivors[_get_unit(operation)].append(operation.completion.time)
     write_count = len(lost_invocations) + sum(map(len, survivors.values()))
@@ -314,6 +316,7 @@ def _list_cliques(ranges: Sequence[range]) -> Iterator[list[range]]:
     waiting = sorted(ranges, key=lambda numbers: numbers.start, reverse=True)
     clique: list[range] = []
     for stop in sorted({numbers.stop for numbers in ranges}):
+        # The comparison only saves time: without a new range, the next set is part of the last one.
         if waiting and waiting[-1].start < stop:
             clique = [numbers for numbers in clique if numbers.stop >= stop]
             while waiting and waiting[-1].start < stop:

@@ -260,12 +260,12 @@ def _sum_downtime(gaps: Sequence[Gap], heals: Sequence[Heal]) -> Downtime:
 
 
 def _sum_proven(gaps: Iterable[Gap]) -> int:
-    return Spans(gap.proven for gap in gaps if gap.proven).total
+    return Spans(gap.proven for gap in gaps if gap.proven).total  # The filter only narrows the type.
 
 
 def _get_reach(gap: Gap) -> Span:
     """Return the proven part of a gap, up to the next probe. A heal usually lies between two probes."""
-    start, end = gap.proven or gap.possible
+    start, end = gap.proven or gap.possible  # `possible` only narrows the type.
     return Span(start, gap.possible.end if gap.possible.end < end + MIN_OUTAGE else end)
 
 
@@ -282,6 +282,7 @@ def _lasts_until_healed(outage: Span, heals: Sequence[Heal]) -> bool:
 
 def _describe(span: Span, gaps: list[Gap], heals: Sequence[Heal]) -> Period:
     """Return the record of one period of outage, which consists of the overlapping `gaps`."""
+    # All of these gaps are proven, so `possible` only narrows the type.
     longest = max(gaps, key=lambda gap: (gap.proven or gap.possible).length)
     is_unfinished = any(gap.is_unfinished for gap in gaps)
     is_healed = _lasts_until_healed(_get_reach(longest), heals)

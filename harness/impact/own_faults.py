@@ -83,6 +83,8 @@ def split_gaps(gaps: Iterable[Gap], own: Sequence[OwnFault], harm: Harm) -> tupl
     for gap in gaps:
         # From the first harm on, the gap is what a fault has cost, although the workload may crash meanwhile.
         start, end = gap.possible
+        # A harm that began earlier counts from the gap's start, or a crash that left the output running would
+        # become a suspect in `_doubt_end`.
         harmed = (max(start, one.start) for one in harm.possible if one.start < end and _reaches(one, start))
         onset = min(harmed, default=end)
 

@@ -60,6 +60,7 @@ class Doubts:
             (self._stalled if is_explained else by_fault.setdefault(trouble.fault, [])).append(trouble)
         self._doubtful = by_fault.pop(None, [])
         routes = Routes(requests if by_fault else (), faults, detours, nodes, span.end)
+        # The filter only narrows the type.
         for doubtful, stalled in (routes.sort(fault, own) for fault, own in by_fault.items() if fault):
             self._doubtful += doubtful
             self._stalled += stalled

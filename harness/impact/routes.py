@@ -68,6 +68,7 @@ class Routes:
         victims = set()
         for request in (trouble.request for trouble in troubles):
             users = self._users[request.list_keys()[0]]
+            # A named node needs no counting, because the fault says whether it was struck.
             if isinstance(users[0], int) and len(users) > 1 and len(set(users)) == 1:
                 victims.add(users[0])
         # The clients of a node that was struck earlier may have moved to this one.

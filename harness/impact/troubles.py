@@ -41,4 +41,5 @@ def list_troubles(requests: Sequence[Request], faults: Spans, end: int) -> Itera
 
 
 def _classify_error(operation: Operation) -> tuple[str, str]:
+    # A rejected request has a completion, so the first operand only narrows the type.
     return operation.f, _NUMBER.sub("", str(operation.completion and operation.completion.error))
