@@ -17,7 +17,7 @@ from fnmatch import fnmatchcase
 from msgspec.structs import replace
 
 from ...api import registry
-from ...api.anomalies import WORST_FIRST, Cause, Row, Severity, get_anomaly_definition
+from ...api.anomalies import Cause, Row, Severity, get_anomaly_definition
 from ...api.failures import (
     ACCEPT_AS,
     CHECKERS,
@@ -175,7 +175,7 @@ def _needs_any_fault(name: str, signatures: Iterable[str]) -> bool:
 
 def _list_rows(name: str) -> list[Row]:
     """Return the definitions of the anomaly and of its kind, as in `nonlinearizable:register.lost-write`."""
-    return [get_anomaly_definition(each) for each in re.split("[:.]", name) if each in WORST_FIRST]
+    return [get_anomaly_definition(each) for each in re.split("[:.]", name)]
 
 
 def _is_loss(row: Row) -> bool:

@@ -3,6 +3,8 @@
 import pytest
 from run_records import INVALID, UNKNOWN, VALID, act, anomaly, build, call, result
 
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.anomalies import Cause, Row, Severity
 from chaos_harness.harness.api.config.stated_guarantee import UNSTATED, Terms
 from chaos_harness.harness.api.failures import ACCEPT_AS, MAY_BE_LOSS, REREAD_OUTDATED, SIGNATURE
 from chaos_harness.harness.api.results import Blame, KnownFlaw
@@ -89,6 +91,22 @@ def test_a_crash_of_an_unreduced_run_keeps_its_own_signature():
 )
 def test_a_loss_without_faults_accepts_none_that_a_fault_causes(signature, suffix):
     assert signatures.narrow_signature(signature) == signature + suffix
+
+
+@pytest.mark.parametrize(
+    ("row", "faults", "suffix"),
+    [
+        (Row("", loss=True), "kill", "@none"),
+        (Row("", Severity.LOST), "kill", "@none"),
+        (Row("", causes=frozenset({Cause.GONE})), "kill", "@none"),
+        (Row("", Severity.WRONG), "any", ""),
+    ],
+)
+def test_a_loss_that_a_plugin_declares_keeps_its_faults(monkeypatch, row, faults, suffix):
+    monkeypatch.setattr(type(registry.load("checkers", "set")), "anomalies", {"bag-shrank": row})
+    found = anomaly("bag-shrank", data={ACCEPT_AS: "bag-shrank:set@kill"})
+    assert signatures.list_search_signatures([found]) == [f"bag-shrank:set@{faults}"]
+    assert signatures.narrow_signature("bag-shrank:set") == f"bag-shrank:set{suffix}"
 
 
 @pytest.mark.parametrize(
