@@ -20,8 +20,7 @@ MAX_FAULTS_SHOWN = 5
 def to_anomaly(failure: Failure, history: History, accepted: Collection[str] = ()) -> Anomaly:
     """Return the anomaly that a failure proves, with the faults before it as its timeline."""
     faults = _select_faults(failure, history)
-    entries = fault_entries(faults, 0, failure.time)
-    fault_steps = (entry.moment for entry in entries if entry.moment.time <= failure.time)
+    fault_steps = (entry.moment for entry in fault_entries(faults, 0, failure.time))
     timeline = (
         *sorted(fault_steps, key=lambda step: step.time),
         *(TimelineEntry(failure.time, line) for line in failure.steps),
