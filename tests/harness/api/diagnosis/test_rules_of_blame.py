@@ -195,6 +195,29 @@ def test_a_driver_can_allow_anomalies_and_take_their_blame(plugin):
     assert [(each.allowed, each.blame) for each in found] == [(True, Blame.SERVER), (False, Blame.CLIENT)]
 
 
+@pytest.mark.parametrize(
+    ("forced", "faults", "is_allowed"),
+    [
+        ("acks", [fault(0, "kill", 10, 20)], True),
+        ("acks", [], False),
+        ("", [fault(0, "kill", 10, 20)], False),
+    ],
+)
+def test_a_setting_without_a_safe_value_allows_its_anomalies_only_with_faults(
+    plugin, forced, faults, is_allowed
+):
+    plugin.costs = [ACKS]
+    [found] = assign(build(*faults), config={"forced.settings": forced})
+    assert (found.permitted_by.setting, found.allowed) == ("acks", is_allowed)
+
+
+@pytest.mark.parametrize(("protocol", "setting"), [("redis", "redis.reads"), ("mine", None)])
+def test_the_protocol_of_an_adapter_says_what_its_client_settings_permit(protocol, setting):
+    config = {"adapter.protocol": protocol, "redis.reads": "any"}
+    stale = {"name": "nonlinearizable", "cause": Cause.STALE_COPY}
+    assert name_setting(build(), stale, system="mine.toml", workload="register", config=config) == setting
+
+
 def test_the_note_of_a_setting_is_kept(plugin):
     plugin.costs = [Cost("acks", "1", "all", (Cause.GONE,), note="all means the ISR")]
     assert assign(build())[0].permitted_by.note == "all means the ISR"
