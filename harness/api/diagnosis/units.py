@@ -57,4 +57,4 @@ def count_examined(result: Result) -> tuple[int, str] | None:
     """Return how much a checker examined, such as (987, "input"), or None if that is not known."""
     unit = read_units().get(result.checker, {}).get(EXAMINED)
     count = result.measures.get(unit.total) if unit else None
-    return (count, unit.noun) if unit and count else None
+    return (count, unit.noun) if unit and count else None  # `unit` only narrows the type.
