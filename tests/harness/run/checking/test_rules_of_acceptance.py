@@ -6,7 +6,13 @@ from run_records import INVALID, UNKNOWN, VALID, act, anomaly, build, call, resu
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.anomalies import Cause, Row, Severity
 from chaos_harness.harness.api.config.stated_guarantee import UNSTATED, Terms
-from chaos_harness.harness.api.failures import ACCEPT_AS, MAY_BE_LOSS, REREAD_OUTDATED, SIGNATURE
+from chaos_harness.harness.api.failures import (
+    ACCEPT_AS,
+    MAY_BE_LOSS,
+    REREAD_OUTDATED,
+    SIGNATURE,
+    WITHOUT_FAULT,
+)
 from chaos_harness.harness.api.results import Blame, KnownFlaw
 from chaos_harness.harness.api.schedule import BEFORE_CRASH
 from chaos_harness.harness.api.spec import Spec
@@ -52,6 +58,25 @@ def test_a_later_acceptance_relies_only_on_rereads_that_were_made(system, before
 def test_an_accepted_loss_covers_an_inversion_that_may_be_one(workload, is_covered):
     found = f"nonlinearizable:{workload}.new-old-inversion.lost-write"
     assert signatures.covers("nonlinearizable:register.lost-write", found) == is_covered
+
+
+@pytest.mark.parametrize(("workload", "is_covered"), [("session", True), ("register", False)])
+def test_an_accepted_loss_covers_a_session_anomaly_that_may_be_one(workload, is_covered):
+    found = f"ryw-violation:{workload}.lost-write"
+    assert signatures.covers("nonlinearizable:session.lost-write", found) == is_covered
+
+
+@pytest.mark.parametrize(
+    ("data", "signature"),
+    [
+        ({}, "nonlinearizable:set.stale-read@kill"),
+        ({MAY_BE_LOSS: True}, "nonlinearizable:set.lost-write@kill"),
+        ({MAY_BE_LOSS: True, WITHOUT_FAULT: True}, "nonlinearizable:set.lost-write@none"),
+    ],
+)
+def test_a_stale_read_that_may_be_a_loss_is_signed_as_one(data, signature):
+    found = anomaly("nonlinearizable", data={"label": "stale-read", **data})
+    assert sign([found], build(act(0, "kill", 1))).anomalies[0].data[ACCEPT_AS] == signature
 
 
 @pytest.mark.parametrize(

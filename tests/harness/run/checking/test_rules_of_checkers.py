@@ -7,6 +7,7 @@ from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.checker import CheckContext, Checker
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.history.history import History
+from chaos_harness.harness.api.results import TimelineEntry
 from chaos_harness.harness.api.settings import Setting
 from chaos_harness.harness.run.checking import check_options, check_settings, one_checker
 from chaos_harness.harness.run.checking.verdict import compute_verdict
@@ -70,6 +71,30 @@ def test_an_initial_value_names_the_checkers_that_have_one(checker, ending):
         check_settings.validate_check_options(["initial"], [load(checker)])
 
 
+def test_an_initial_value_is_no_unused_option_of_a_checker_that_has_one():
+    checker = load("sessions")
+    assert check_settings.validate_check_options(["initial"], [checker]) is None
+    assert (
+        check_options.reject_unused_options(CheckContext(options={"initial": 0}), {"sessions": checker})
+        is None
+    )
+
+
+def test_a_plugin_that_declares_settings_accepts_no_other_key():
+    class Undeclared(Checker):
+        def check(self, history, context):
+            return result()
+
+    class Declared(Undeclared):
+        settings = (Setting(name="own.limit", default=1, doc="", scope="harness"),)
+
+    assert check_settings.parse_settings_for_history_file({"no.such.key": "1"}, [Undeclared()]) == {
+        "no.such.key": 1
+    }
+    with pytest.raises(UserError, match="unknown --set key"):
+        check_settings.parse_settings_for_history_file({"no.such.key": "1"}, [Declared()])
+
+
 def test_a_bundled_checker_without_settings_accepts_no_unknown_key():
     with pytest.raises(UserError, match="unknown --set key"):
         check_settings.parse_settings_for_history_file({"no.such.key": "1"}, [load("set")])
@@ -120,14 +145,73 @@ def test_missing_values_are_reported_even_if_a_later_checker_needs_none(monkeypa
     assert "no-values" in checked.reason_codes
 
 
+class Finding(Checker):
+    """Reports one anomaly in any history."""
+
+    def __init__(self, found=None, *, operations=None, has_beginning=True):
+        self.found, self.operations, self.has_beginning = found, operations or {}, has_beginning
+
+    def check(self, history, context):
+        return result(self.found)
+
+
+REGISTER_OPERATIONS = {"read": "read", "write": "write"}
+STARTS_AT_ZERO = CheckContext(foreign=True, options={"initial": 0})
+
+
+@pytest.mark.parametrize(
+    ("checker", "value"),
+    [
+        (Finding(operations=REGISTER_OPERATIONS), None),
+        (Finding(operations=REGISTER_OPERATIONS, has_beginning=False), 0),
+    ],
+)
+def test_a_read_of_the_initial_value_becomes_null_only_for_a_checker_that_has_one(checker, value):
+    history = build(call("read", 0, value=0), call("write", 1, value=1))
+    assert (
+        one_checker.normalize_history_for_checker(history, checker, STARTS_AT_ZERO, []).ops[1].value == value
+    )
+
+
+@pytest.mark.parametrize(("operations", "is_same"), [({}, True), (REGISTER_OPERATIONS, False)])
+def test_a_checker_that_declares_no_operations_gets_the_history_as_it_is(operations, is_same):
+    history, checker = build(call("write", 1, value=1)), Finding(operations=operations)
+    assert (one_checker.normalize_history_for_checker(history, checker, IMPORTED, []) is history) == is_same
+
+
+@pytest.mark.parametrize(
+    ("context", "operations", "text"),
+    [
+        (STARTS_AT_ZERO, REGISTER_OPERATIONS, "x = 0 after `0`"),
+        (STARTS_AT_ZERO, {}, "x = 0 after `null`"),  # Its history was not normalized.
+        (IMPORTED, REGISTER_OPERATIONS, "x = null after `null`"),
+    ],
+)
+def test_messages_show_the_initial_value_that_the_user_gave(context, operations, text):
+    found = anomaly(story=(TimelineEntry(0, "x = null after `null`"),))
+    checked = one_checker.run_checker(build(), Finding(found, operations=operations), context)
+    assert checked.anomalies[0].story == (TimelineEntry(0, text),)
+
+
+def test_reads_of_another_type_are_an_error_only_if_they_look_like_an_anomaly():
+    def run(name):
+        history = build(call("write", 0, value=1), call("read", 1, value={"value": 1}))
+        return one_checker.run_checker(
+            history, Finding(anomaly(name), operations=REGISTER_OPERATIONS), IMPORTED
+        )
+
+    assert run("duplicate").anomalies == (anomaly("duplicate"),)
+    with pytest.raises(UserError):
+        run("phantom-read")
+
+
 def is_hinted(found, history, context=IMPORTED):
-    class Finding(Checker):
-        has_beginning = True
+    return "--initial 0" in one_checker.run_checker(history, Finding(found), context).anomalies[0].summary
 
-        def check(self, history, context):
-            return result(found)
 
-    return "--initial 0" in one_checker.run_checker(history, Finding(), context).anomalies[0].summary
+@pytest.mark.parametrize(("f", "hinted"), [("get", True), ("write", False)])
+def test_an_initial_zero_is_not_suggested_for_an_operation_that_wrote_it(f, hinted):
+    assert is_hinted(anomaly("phantom-read", ops=(0,)), build(call(f, 0, value=0))) == hinted
 
 
 @pytest.mark.parametrize(

@@ -203,7 +203,7 @@ def test_a_valid_run_does_not_prove_that_a_harmful_absence_is_safe(change):
     [({}, "s", 1), ({}, "other", 0), ({"length": 7}, "s", 0), ({"schedule": Schedule()}, "s", 0)],
 )
 def test_an_absence_that_follows_the_limit_says_how_to_keep_its_length(change, blamed, count):
-    found = [anomaly(permitted_by=UnsafeSetting(blamed, 1, 2))]
+    found = [anomaly(), anomaly(permitted_by=UnsafeSetting(blamed, 1, 2))]
     assert len([*describe_limits(plan_absence(**change), AWAY, found)]) == count
 
 

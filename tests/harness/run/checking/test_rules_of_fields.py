@@ -50,6 +50,16 @@ def test_an_add_that_returns_true_says_something_only_about_a_set_with_removals(
     assert ("add/result" in (*mapping.inferred.checks, *mapping.unchecked)) == is_named
 
 
+@pytest.mark.parametrize(("f", "is_named"), [("add", True), ("write", False)])
+def test_a_write_that_returns_true_says_nothing_although_the_checker_knows_sets(f, is_named):
+    events = [
+        {"process": 0, "type": kind, "f": f, "key": "k", "value": value}
+        for kind, value in (("invoke", 7), ("ok", True))
+    ]
+    mapping = chaos_harness.check(events, checker="deletes").mapping
+    assert (f"{f}/result" in (*mapping.inferred.checks, *mapping.unchecked)) == is_named
+
+
 def test_a_field_whose_guess_holds_is_neither_unchecked_nor_unused():
     calls = [call("put", n + 1, prev=n or None) for n in range(12)]
     checked = check(*calls, call("get", 12), strict=True)

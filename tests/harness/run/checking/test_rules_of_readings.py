@@ -239,9 +239,11 @@ def test_an_error_stands_unless_the_loader_copied_or_skipped_something(
     assert bool(explain_rereading(list_events(), **flags)) == is_reread
 
 
-@pytest.mark.parametrize(("flags", "is_reread"), [({}, False), (COPY, True)])
-def test_operations_left_out_of_a_copy_are_read_again(explain_rereading, monkeypatch, flags, is_reread):
-    answer = result(checker="linearizable", measures={LEFT_OUT: 1})
+@pytest.mark.parametrize(("flags", "count", "is_reread"), [({}, 1, False), (COPY, 1, True), (COPY, 0, False)])
+def test_operations_left_out_of_a_copy_are_read_again(
+    explain_rereading, monkeypatch, flags, count, is_reread
+):
+    answer = result(checker="linearizable", measures={LEFT_OUT: count})
     monkeypatch.setattr(type(registry.load("checkers", "linearizable")), "check", lambda *_: answer)
     assert ("left out" in explain_rereading(list_events(), **flags)) == is_reread
 
@@ -249,6 +251,10 @@ def test_operations_left_out_of_a_copy_are_read_again(explain_rereading, monkeyp
 @pytest.mark.parametrize(("read", "is_reread"), [(1, False), (2, True)])
 def test_a_skipped_field_matters_only_to_an_anomaly(explain_rereading, read, is_reread):
     assert bool(explain_rereading(list_events(read), is_provisional=True)) == is_reread
+
+
+def test_an_anomaly_stands_if_no_field_was_skipped(explain_rereading):
+    assert not explain_rereading(list_events(read=2), is_provisional=False)
 
 
 @pytest.mark.parametrize("fits", [True, False])
@@ -347,3 +353,14 @@ def test_a_model_file_that_no_checker_can_load_is_named_in_the_error(monkeypatch
     monkeypatch.setattr(registry, "load_available", lambda *_: [])
     with pytest.raises(UserError, match=r"mine\.py"):
         check_history.find_checkers_for_model("mine.py")
+
+
+def test_a_model_file_is_checked_for_linearizability():
+    assert check_history.find_checkers_for_model("mine.py") == ("linearizable",)
+
+
+@pytest.mark.parametrize(("model", "names_checker"), [("jepsen-total-queue", True), ("regster", False)])
+def test_an_unknown_model_may_be_the_name_of_a_checker(model, names_checker):
+    with pytest.raises(UserError, match="unknown model") as error:
+        check_history.find_checkers_for_model(model)
+    assert ("use --checker total-queue" in str(error.value)) == names_checker

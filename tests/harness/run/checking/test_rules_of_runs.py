@@ -311,6 +311,25 @@ def test_real_defaults_are_offered_only_if_they_exist_and_are_off(system, config
     )
 
 
+@pytest.mark.parametrize(
+    ("given", "value", "listed"), [({}, 1, {"a": (1, 2)}), ({}, 2, {}), ({"a": 1}, 1, {})]
+)
+def test_a_real_default_is_offered_only_if_it_differs_from_a_value_that_the_user_left(given, value, listed):
+    assert (
+        impact.compare_defaults(registry.load("systems", "quorum"), given, {"a": value}, {"a": 2}) == listed
+    )
+
+
+@pytest.mark.parametrize(("options", "seen"), [(None, {}), ({"model": "set"}, {"model": "set"})])
+def test_the_checkers_of_a_run_without_options_get_an_empty_mapping(options, seen):
+    assert check_run._build_context(Spec(), Recording(), None, options).options == seen
+
+
+@pytest.mark.parametrize(("fields", "texts"), [({"remedy": "wait"}, ["wait"]), ({}, [])])
+def test_the_remedy_that_an_old_release_stored_is_advice(fields, texts):
+    assert [step.text for found in advice.read_advice(fields) for step in found.steps] == texts
+
+
 def stored(*pieces, allowed=False):
     return [{"name": "duplicate", "allowed": allowed, "advice": msgspec.to_builtins(each)} for each in pieces]
 

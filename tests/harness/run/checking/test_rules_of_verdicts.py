@@ -123,6 +123,17 @@ def test_nothing_is_claimed_to_hold_on_weak_evidence(judge, answer, options):
     assert not judge(answer, **options).held
 
 
+@pytest.mark.parametrize(("first", "is_claimed"), [(result(), True), (BROKEN, False)])
+def test_nothing_is_claimed_to_hold_beside_an_accepted_anomaly(judge, first, is_claimed):
+    stored = msgspec.to_builtins(judge(first, result(), signs=True, accepted=["*"]))
+    assert (stored["verdict"], "held" in stored) == ("valid", is_claimed)
+
+
+@pytest.mark.parametrize(("first", "codes"), [(result(), (NO_FINAL_READ,)), (BROKEN, ())])
+def test_only_an_unknown_verdict_has_the_codes_of_its_causes(judge, first, codes):
+    assert judge(first, UNREAD).reason_codes == codes
+
+
 @pytest.mark.parametrize(
     ("found", "has_stalled"),
     [(failure("stall"), True), (failure("stall", doubt="busy"), False), (failure("crash"), False)],
