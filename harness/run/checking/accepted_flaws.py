@@ -30,6 +30,7 @@ def waive_flaws(
     # While another violation remains, the run is invalid whatever a control run shows.
     reason = None
     if len(waived) == len(violations):
+        # The filter only narrows the type.
         names = tuple(
             dict.fromkeys(name for anomaly in waived if anomaly.flaw for name in anomaly.flaw.names)
         )

@@ -200,7 +200,7 @@ class _Request:
 
         fields = self.list_unchecked(one, checked)
         if not fields:
-            return checked
+            return checked  # This only saves time.
         coverage = check_guesses(
             fields, recheck, operations=checked.history.outcome_counts.total(), source=name
         )
@@ -395,7 +395,7 @@ def _ambiguity_error(
 
 def find_checkers_for_model(model: str) -> tuple[str, ...]:
     """Return the names of the checkers that support `model`. Each checks a different property of it."""
-    # Importing every checker would take longer than checking a small history.
+    # This only saves time: importing every checker would take longer than checking a small history.
     bundled = _CHECKERS_BY_MODEL.get(model, ("linearizable",))
     all_bundled = {name for name in registry.list_names("checkers") if registry.is_bundled("checkers", name)}
     candidates = registry.load_available("checkers", all_bundled - {*bundled})

@@ -144,7 +144,7 @@ def add_field_checks(
     """
     mapping = reading.report.applied
     if not (mapping.checks or mapping.ignore or guesses):
-        return context
+        return context  # This only saves time.
     supported = {meaning for checker in checkers for meaning in checker.list_field_meanings(context)}
     for selector, meanings in mapping.checks.items():
         option = HistoryMapping(checks={selector: meanings}).format_as_command_line()
@@ -213,6 +213,7 @@ def _get_checker_name(checker: Checker, f: str, context: CheckContext) -> str:
 
 
 def _reads_result(checker: Checker, result: Result, f: str) -> bool:
+    # `list_unchecked` has ruled out a checker without `checked_results`, so that `()` only narrows the type.
     return f in (checker.checked_results or ()) or f in (result.checked_results or ())
 
 

@@ -35,6 +35,7 @@ def _find_final_reads(history: History, final_ns: int | None) -> set[int]:
     return {
         op.index
         for operation in history.operations
+        # `completion` only narrows the type.
         if operation.start >= final_ns and operation.outcome == "ok" and operation.completion
         for op in (operation.invoke, operation.completion)
     }
