@@ -119,12 +119,15 @@ def test_a_failed_run_excuses_a_checkers_error_only_if_it_has_no_operations():
         def check(self, history, context):
             raise UserError("nothing to check")
 
-    def run(history):
-        return one_checker.run_checker_safely("", Rejecting(), history, CheckContext(), [Problem("")], [])
+    def run(history, has_failed=True):
+        problems = [Problem("")] if has_failed else []
+        return one_checker.run_checker_safely("", Rejecting(), history, CheckContext(), problems, [])
 
     assert run(build()).verdict is UNKNOWN
     with pytest.raises(UserError):
         run(build(calls(1)))
+    with pytest.raises(UserError):
+        run(build(), has_failed=False)
 
 
 @pytest.mark.parametrize(("foreign", "f"), [(True, "add"), (False, "ADD")])
