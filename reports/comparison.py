@@ -4,7 +4,6 @@ all that is the same. The terminal, a CI summary and the page of a study have th
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator
 
 from ..harness.campaign.sweep.comparison import SEPARATOR, Comparison
@@ -13,7 +12,6 @@ from .advice import Line
 
 MAX_COLUMNS = 3
 """More configurations do not fit side by side, so each gets a row."""
-REMARK_WIDTH = 26
 SAME = "same"
 
 
@@ -30,7 +28,11 @@ def build_table(comparison: Comparison) -> Table:
     width = max(len(each.change) for each in comparison.differences)
     footnote = same and f"{SAME:<{width}}  {same}"
     if len(labels) <= MAX_COLUMNS:
-        rows = [(each.change, each.failure, *map(_break, each.texts)) for each in comparison.differences]
+        # A remark in parentheses moves below its figure, so that the names of the failures keep their room.
+        rows = [
+            (each.change, each.failure, *(text.replace(" (", "\n(", 1) for text in each.texts))
+            for each in comparison.differences
+        ]
         return Table(("", "", *labels), rows, footnote=footnote)
     rows = [
         (*(("", "") if position else (each.change, each.failure)), *cells)
@@ -38,12 +40,6 @@ def build_table(comparison: Comparison) -> Table:
         for position, cells in enumerate(zip(labels, each.texts, strict=True))
     ]
     return Table((), rows, footnote=footnote)
-
-
-def _break(text: str) -> str:
-    """Move a remark in parentheses below its figure, so that the names of the failures keep their room."""
-    figure, parenthesis, remark = text.partition(" (")
-    return f"{figure}\n{textwrap.fill(f'({remark}', REMARK_WIDTH)}" if parenthesis else text
 
 
 def build_full_table(comparison: Comparison) -> Table:
@@ -63,10 +59,9 @@ def build_full_table(comparison: Comparison) -> Table:
 
 
 def describe_same(comparison: Comparison) -> str:
-    """Return the failures that have no row in the table."""
-    if len(comparison.table) == 1:
-        return ""
-    return (SEPARATOR if any("," in name for name in comparison.same) else ", ").join(comparison.same)
+    """Return the failures that have neither a row in the table nor a loss."""
+    names = (SEPARATOR if any("," in name for name in comparison.same) else ", ").join(comparison.same)
+    return f"nothing lost: {names}" if names and len(comparison.table) != 1 else ""
 
 
 def list_lines(comparison: Comparison, headline: str = "") -> Iterator[Line]:
@@ -75,7 +70,7 @@ def list_lines(comparison: Comparison, headline: str = "") -> Iterator[Line]:
     yield from (Line("unknown", doubt) for doubt in comparison.doubts)
     yield from (Line("anomaly", f"{name}: {meaning}") for name, meaning in comparison.meanings.items())
     yield from (Line("note", note) for note in comparison.notes if note[1:-1] not in headline)
-    yield from (Line("client", sentence) for sentence in comparison.clients)
+    yield from (Line("client", sentence) for sentence in (*comparison.waits, *comparison.clients))
     for hazard in comparison.hazards:
         yield Line("not shown", hazard.describe())
         if hazard.command:

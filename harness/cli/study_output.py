@@ -110,7 +110,8 @@ def print_study(
     tables = [TextTable(headings, rows) for headings, *rows in measured]
     if asked.answer:
         answer = write_answer(asked, results.cells, comparison)
-        click.echo(format_answer(answer, *(tables or [build_full_table(comparison)]), lines))
+        waits = [Line("client", text) for text in comparison.waits if not tables]
+        click.echo(format_answer(answer, *(tables or [build_full_table(comparison)]), [*waits, *lines]))
     else:
         # If nothing differs, the remarks keep the answer from reading as "safe".
         remarks = list(list_lines(comparison, comparison.answer))

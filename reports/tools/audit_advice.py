@@ -63,38 +63,46 @@ def describe_fix(fix: Fix) -> str:
     return f"{kind} for {name_scope(fix)}: {format_settings_change(fix.change)}"
 
 
-def build_fix_block(fix: Fix) -> Block:
+def build_fix_block(fix: Fix, *, with_figures: bool = True) -> Block:
     """Return the steps of a fix, with the cost that the runs have measured on the last change."""
-    advice = _add_cost(fix.advice or _read_earlier_fix(fix), fix)
+    advice = _add_cost(fix.advice or _read_earlier_fix(fix), fix, with_figures)
     if fix.alternative and advice.alternative:
         advice = replace(advice, alternative=_add_cost(advice.alternative, fix.alternative))
     return Block(describe_fix(fix), advice, fix.prevents)
 
 
-def _add_cost(advice: Advice, fix: Fix) -> Advice:
-    if not (advice.steps and (cost := describe_cost(fix))):
+def _add_cost(advice: Advice, fix: Fix, with_figures: bool = True) -> Advice:
+    name = choose_costliest(fix) if with_figures else ""
+    cost = "; ".join(
+        filter(None, (describe_stops(fix), name and describe_impacts(name, *fix.cost.impacts[name])))
+    )
+    if not (advice.steps and cost):
         return advice
     *others, last = advice.steps
     last = replace(last, cost="; ".join(filter(None, (last.cost, f"with the whole fix, {cost}"))))
     return replace(advice, steps=(*others, last))
 
 
-def describe_cost(fix: Fix) -> str:
-    """Return the failures that now stop writes, and the measures of the other whose outage grows most."""
-    cost, parts = fix.cost, []
-    if cost.unavailable:
-        parts.append(f"writes now stop during {', '.join(cost.unavailable)}")
-    if fix.stops and not fix.alternative:
-        parts.append("no alternative that chaos tried avoids that")
+def describe_stops(fix: Fix) -> str:
+    """Return the failures that stop writes only with the fix."""
+    stops = ", ".join(fix.cost.unavailable)
+    is_unavoidable = bool(fix.stops and not fix.alternative)
+    return (
+        stops
+        and f"writes now stop during {stops}"
+        + "; no alternative that chaos tried avoids that" * is_unavoidable
+    )
+
+
+def choose_costliest(fix: Fix) -> str:
+    """Return the failure whose figures stand for the cost of a fix: the one whose outage grows most."""
 
     def rank(name: str) -> tuple[bool, bool, bool, float]:
-        before, after = cost.impacts[name]
+        before, after = fix.cost.impacts[name]
         growth = after.writes.longest_s - before.writes.longest_s if before.writes and after.writes else -inf
-        return name in fix.prevents, growth > -inf, name not in cost.unavailable, growth
+        return name in fix.prevents, growth > -inf, name not in fix.cost.unavailable, growth
 
-    if name := max(cost.impacts, key=rank, default=""):
-        parts.append(describe_impacts(name, *cost.impacts[name]))
-    return "; ".join(filter(None, parts))
+    return max(fix.cost.impacts, key=rank, default="")
 
 
 def describe_impacts(failure: str, before: Impact, after: Impact) -> str:

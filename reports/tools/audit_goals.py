@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ...harness.api.advice import Advice
 from ...harness.api.results import Verdict
 from ...harness.tools.audit.advice_table import collect_change
-from ...harness.tools.audit.experiments.fixes import format_settings_change
+from ...harness.tools.audit.experiments.fixes import Fix, format_settings_change
 from ...harness.tools.audit.model import Change
 from ...harness.tools.audit.run import AuditResult
 from .audit_advice import has_warnings, list_loss_blocks, name_topics, read_risk_advice
@@ -15,10 +17,11 @@ MAX_GOALS = 3
 CAUTION = "The steps are in the report, with their safe order and their costs."
 
 
-def describe_goals(result: AuditResult, *, caution: bool = True) -> str:
+def describe_goals(result: AuditResult, *, caution: bool = True, stated: Sequence[Fix] = ()) -> str:
     """Return sentences with the goals of the required fixes and the open risks, or nothing if there are none.
 
-    A goal lacks the warnings of its steps, so the text refers to them, unless the caller does.
+    A goal lacks the warnings of its steps, so the text refers to them, unless the caller does. The fixes
+    that the caller has `stated` itself are left out.
     """
     if result.verdict is Verdict.VALID:
         return ""
@@ -37,13 +40,15 @@ def describe_goals(result: AuditResult, *, caution: bool = True) -> str:
     if structural := [block for block in list_loss_blocks(result) if block.advice.cause]:
         add(structural[0].advice, {})
     for fix in result.fixes:
-        if fix.required:
+        if fix in stated:
+            changed.update(fix.change)
+        elif fix.required:
             stops = f" (this stops writes during {fix.stops[0]})" if fix.stops else ""
             add(fix.advice or Advice(), fix.change, fix.topics, stops)
     for cause in () if structural else result.causes:
         if cause.advice and not cause.verified:
             add(cause.advice, cause.change, cause.topics, " (not verified)")
-    if result.causes and not topics:
+    if result.causes and not (topics or stated):
         # The removal of a risk would pass for the fix of the loss.
         return ""
     for risk in list_own_risks(result):

@@ -14,6 +14,15 @@ from ...harness.tools.audit.quantities import format_duration, format_size
 
 TICKS_MS = (SECOND_MS, MINUTE_MS, HOUR_MS, DAY_MS, 7 * DAY_MS, 30 * DAY_MS, YEAR_MS)
 AXIS_END_MS = 4 * YEAR_MS
+ABSENCES = {
+    "consumer-away": "a consumer may be away",
+    "partition-idle": "a partition may be idle",
+    "broker-away": "a broker may be away",
+    "producer-away": "a producer may be away",
+    "node-away": "a node may be away",
+    "repair-gap": "repairs may be apart",
+    "row-age": "a row is kept",
+}
 PROBE_STATES = {"found": "harm", "not-found": "no harm", "inconclusive": "inconclusive"}
 
 
@@ -84,10 +93,16 @@ def _format_amount(limit: Limit, amount: int) -> str:
     return format_duration(amount) if limit.after_bytes is None else format_size(amount)
 
 
-def choose_heading(limits: Iterable[LimitResult]) -> str:
-    if any(map(describe_caveat, limits)):
-        return "how long a party may be away, tested just below and just above unless noted"
-    return "how long a party may be away, each tested just below and just above"
+def summarize_tests(limits: Iterable[LimitResult]) -> str:
+    has_caveats = any(map(describe_caveat, limits))
+    return "tested on both sides unless noted" if has_caveats else "each tested just below and just above"
+
+
+def describe_limit(limit: Limit) -> str:
+    """Return a clause such as `a consumer may be away for 1 day (setting): then ...`."""
+    name, value, setting, consequence = list_columns(limit)
+    length = "any time" if limit.is_endless else value + " of data" * (limit.after_ms is None)
+    return f"{ABSENCES.get(name, name)} for {length}{f' ({setting})' * bool(setting)}: {consequence}"
 
 
 def list_columns(limit: Limit) -> tuple[str, str, str, str]:

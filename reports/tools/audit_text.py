@@ -6,6 +6,7 @@ The HTML page uses the same sentences.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -20,13 +21,14 @@ from ...harness.tools.audit.experiments.table import Cell, Row
 from ...harness.tools.audit.model import Inputs, Patch, Setting
 from ...harness.tools.audit.request import PRODUCTS, find_product_of
 from ...harness.tools.audit.run import AuditResult
+from ..account.failure import compare_impacts
 from ..account.faults import HEADINGS as STOPS
 from ..account.faults import format_stop
-from ..account.model import Table
+from ..account.model import Price, Table
 from ..advice import Line, list_lines, replace_control_characters
 from ..html import REPORT
 from ..impact import describe_time_scale
-from ..terminal import format_answer, format_lines, format_table, wrap
+from ..terminal import format_answer, format_lines, format_price, format_table, wrap
 from . import audit_flaws, audit_limits
 from .audit_advice import MAX_NAMED_TOPICS as MAX_NAMED_TOPICS
 from .audit_advice import RISK_STATES as RISK_STATES
@@ -34,9 +36,10 @@ from .audit_advice import (
     Block,
     build_fix_block,
     build_risk_block,
-    describe_cost,
+    choose_costliest,
     describe_impacts,
     describe_inline,
+    describe_stops,
     list_loss_blocks,
     name_scope,
     name_topics,
@@ -155,8 +158,14 @@ def format_audit_summary(
     # With unresolved settings, the table describes a guess.
     table = None if result.unresolved else _tabulate_scenarios(result, brief=True)
 
-    def render(parts: Iterable[Part]) -> str:
-        return _format_answer(result, page, table, [line for part in parts for line in part], colour)
+    fixes = [(fix, _list_fix_steps(fix, result)) for fix in result.fixes if fix.required]
+
+    def render(parts: Sequence[Part]) -> str:
+        """The fixes lead, although they are not the first to get room."""
+        steps = [part for _, part in fixes if part in parts]
+        goal = _state_goal(result, [fix for fix, part in fixes if part in parts])
+        others = (part for part in parts if part not in steps)
+        return _format_answer(result, page, table, [*chain(*steps), goal, *chain(*others)], colour)
 
     def fits(*parts: Part) -> bool:
         return render(parts).count("\n") < lines
@@ -175,24 +184,26 @@ def format_audit_summary(
     shown = len(findings)
     while shown and not fits(*findings[:shown], *end, [REST]):
         shown -= 1
-    costs: Part = [
-        Line("cost", cost)
-        for fix in result.fixes
-        if fix.required and _list_fix_steps(fix) not in findings[:shown] and (cost := describe_cost(fix))
-    ]
-    costs = costs[:1] if fits(*findings[:shown], costs[:1], *end, [REST]) else []
-    return render([*findings[:shown], costs, *end, [REST]])
+    # If the steps of a fix have no room, its cost follows its goal.
+    unshown = (fix for fix, part in fixes if part not in findings[:shown])
+    costs: Part = next(
+        ([*_list_price(fix, result), Line("cost", describe_stops(fix))] for fix in unshown), []
+    )
+    costs = costs if fits(costs, *findings[:shown], *end, [REST]) else []
+    return render([costs, *findings[:shown], *end, [REST]])
 
 
 def format_audit_result_for_terminal(
     result: AuditResult, page: Path, *, colour: bool = False, show_settings: bool = False
 ) -> str:
     """Return all of an audit's result: the verdict, every scenario, what it requires, and the details."""
+    required = [fix for fix in result.fixes if fix.required]
     lines: Part = [
+        *(line for fix in required for line in _list_fix(fix, result)),
+        _state_goal(result, required),
         *list_remarks(result),
         *(Line("unresolved", describe_unresolved(each)) for each in result.unresolved),
     ]
-    lines += [line for fix in result.fixes if fix.required for line in _list_fix(fix, result)]
     for label, blocks in (
         ("advice", list_loss_blocks(result)),
         ("risk", map(build_risk_block, result.risks)),
@@ -222,7 +233,6 @@ def _format_answer(result: AuditResult, page: Path, table: Table | None, lines: 
     cause, remedy = find_cause_and_remedy(result)
     has_files = result.verdict is Verdict.VALID and bool(result.inputs and result.inputs.files)
     lines = [
-        Line("goal", describe_goals(result, caution=False).rstrip(".")),
         *lines,
         Line("next", remedy or ("to review a change to these files, add --against main" * has_files)),
         Line("report", shorten_path(page), is_command=True),
@@ -232,9 +242,13 @@ def _format_answer(result: AuditResult, page: Path, table: Table | None, lines: 
         f"{result.verdict.value}: {cause}",
         table,
         [line for line in lines if isinstance(line, str) or line.text],
-        scope=f"{format_count(result.runs, 'run')} {where}",
+        scope=f"{format_count(sum(bool(row.scenarios) for row in result.rows), 'scenario')} {where}",
         colour=colour,
     )
+
+
+def _state_goal(result: AuditResult, stated: Sequence[Fix]) -> Line:
+    return Line("fix", describe_goals(result, caution=False, stated=stated).rstrip("."))
 
 
 def _list_findings(result: AuditResult) -> tuple[list[Part], list[Part]]:
@@ -263,7 +277,7 @@ def _list_findings(result: AuditResult) -> tuple[list[Part], list[Part]]:
     # If nothing else is wrong, the flaws matter more than the list of safe topics.
     first += flaws if result.verdict is Verdict.VALID else ()
     first += [[Line(name_members(result.inputs), describe_topics(each, MAX_NAMED_TOPICS))] for each in groups]
-    first += [_list_fix_steps(fix) for fix in required]
+    first += [_list_fix_steps(fix, result) for fix in required]
     rest = [
         *(_list_diff(patch) for fix in required for patch in fix.patches if patch.diff),
         *(_list_steps("advice", block) for block in list_loss_blocks(result)),
@@ -298,11 +312,21 @@ def _list_steps(label: str, block: Block) -> Part:
     return [Line(label, block.heading), *format_lines(list_lines(block.advice), "    ")]
 
 
-def _list_fix_steps(fix: Fix) -> Part:
-    heading = (
-        f"{format_settings_change(fix.change)}, for {name_scope(fix)}{'' if fix.required else ' (optional)'}"
-    )
-    return _list_steps("fix", build_fix_block(fix)._replace(heading=heading))
+def _list_fix_steps(fix: Fix, result: AuditResult) -> Part:
+    """Return the line `fix`, which is the only step or else the goal of the steps, and what qualifies it."""
+    advice = build_fix_block(fix, with_figures=False).advice
+    goal, lines = advice.goal or f"set {format_settings_change(fix.change)}", list_lines(advice)
+    if len(advice.safe_steps) == 1:
+        goal = advice.safe_steps[0].text
+        lines.remove(Line("change", goal))
+    heading = f"{goal}, for {name_scope(fix)}{'' if fix.required else ' (optional)'}"
+    return [Line("fix", heading), *_list_price(fix, result), *lines]
+
+
+def _list_price(fix: Fix, result: AuditResult) -> Iterator[str]:
+    if (name := choose_costliest(fix)) and (rows := compare_impacts(*fix.cost.impacts[name])):
+        headings = (f"{_name_fault(name, result)}, now", "with the fix")
+        yield from format_price(Price(headings=headings, rows=tuple(rows)))
 
 
 def list_side_effect_blocks(result: AuditResult) -> list[Block]:
@@ -337,22 +361,21 @@ def _list_conditions(result: AuditResult, limits: Iterable[Limit]) -> Part:
 
 
 def _list_limits(limits: Sequence[LimitResult], *, with_tests: bool = False) -> Part:
-    lines: Part = [Line("limits", audit_limits.choose_heading(limits))] if limits else []
+    texts: list[str] = []
     for limit in limits:
-        name, value, setting, consequence = audit_limits.list_columns(limit)
-        line = Line("", f"{name} {value}{f' ({setting})' * bool(setting)}: {consequence}")
-        lines += [line, _describe_test(limit)] if with_tests else [line] * (line not in lines)
-    return lines
+        text = audit_limits.describe_limit(limit)
+        texts += [text, _describe_test(limit)] if with_tests else [text] * (text not in texts)
+    if limits and not with_tests:
+        texts.append(
+            f"{audit_limits.summarize_tests(limits)}; to require more: --tolerate {limits[0].name}=TIME"
+        )
+    return [Line("" if number else "limits", text) for number, text in enumerate(texts)]
 
 
-def _describe_test(limit: LimitResult) -> Line:
+def _describe_test(limit: LimitResult) -> str:
     origin = f" From {limit.origin}." * bool(limit.setting)
-    return Line(
-        "",
-        audit_limits.describe_test(limit)
-        + origin
-        + f" Unresolved: {limit.unresolved}." * bool(limit.unresolved),
-    )
+    doubt = f" Unresolved: {limit.unresolved}." * bool(limit.unresolved)
+    return f"{audit_limits.describe_test(limit)}{origin}{doubt} Its name for --tolerate is {limit.name}."
 
 
 def select_columns(result: AuditResult) -> list[str]:
@@ -371,6 +394,7 @@ def _tabulate_scenarios(result: AuditResult, *, brief: bool = False, with_safe: 
         columns = [each for each in columns if any(row.get_cell(each).state != "not-tested" for row in shown)]
     rows = [
         (
+            _name_fault(row.failure, result),
             f"{row.failure}{' *' * (row.failure not in result.tolerated)}",
             *(format_entry(row, column, brief=brief) for column in columns),
         )
@@ -386,8 +410,16 @@ def _tabulate_scenarios(result: AuditResult, *, brief: bool = False, with_safe: 
         OPTIONAL * any(row.failure not in result.tolerated for row in shown),
     ]
     return Table(
-        ("scenario", *map(HEADINGS.__getitem__, columns)), rows, footnote=" ".join(filter(None, notes))
+        ("fault", "scenario", *map(HEADINGS.__getitem__, columns)),
+        rows,
+        footnote=" ".join(filter(None, notes)),
     )
+
+
+def _name_fault(scenario: str, result: AuditResult) -> str:
+    """Return the words that runs and studies have for a scenario. A flaw's title is a whole sentence."""
+    title = next((row.title for row in result.rows if row.failure == scenario), scenario)
+    return "known flaw" if any(flaw.name == scenario for flaw in result.flaws) else title.lower()
 
 
 def _list_diff(patch: Patch) -> Part:
@@ -398,8 +430,8 @@ def _list_diff(patch: Patch) -> Part:
 
 def _list_fix(fix: Fix, result: AuditResult) -> Part:
     return [
-        *_list_fix_steps(fix),
-        *format_lines((Line("measured", text) for text in list_fix_facts(fix, result)), "    "),
+        *_list_fix_steps(fix, result),
+        *(Line("measured", text) for text in list_fix_facts(fix, result)),
         *(line for patch in fix.patches if patch.diff for line in _list_diff(patch)),
     ]
 
@@ -426,16 +458,17 @@ def format_entry(row: Row, column: str, *, brief: bool = False) -> str:
 
 
 def format_cell(cell: Cell) -> str:
-    """Return in how many runs a harm occurred, as in `in 2 of 4 runs`."""
+    """Return in how many runs a harm occurred, as in `2 of 4 runs`."""
     if cell.state in ("inconclusive", "not-tested"):
         return cell.state.replace("-", " ")
-    return f"in {cell.found} of {format_count(cell.runs, 'run')} {cell.scope * (not cell.found)}".rstrip()
+    return f"{cell.found} of {format_count(cell.runs, 'run')} {cell.scope * (not cell.found)}".rstrip()
 
 
 def describe_runs(result: AuditResult) -> str:
     where = "in simulation" if is_simulated(result.backend) else f"on {result.backend}"
-    seeds = f"{result.seeds} seed{'s' * (result.seeds != 1)} per variant from seed {result.seed}"
-    return f"{result.runs} run{'s' * (result.runs != 1)} of {SYSTEMS[result.system]} {where}, {seeds}" + (
+    runs = f"{format_count(result.runs, 'run')} of {SYSTEMS[result.system]} {where}"
+    seeds = f"{format_count(result.seeds, 'seed')} per variant from seed {result.seed}"
+    return f"{runs}, counting those for fixes and limits; {seeds}" + (
         f", for {name_topics(result.topics[0].topics)}" if result.topics[1:] else ""
     )
 
@@ -469,13 +502,11 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
     settings each failure needs, and what they cost.
     """
     safe = [row for row in fix.rows if row.loss.state == "not-found"]
-    runs = sum(row.loss.runs for row in safe)
-    facts = [
-        (
-            f"With the final settings, {runs} run{'s' * (runs != 1)} lost no data under "
-            f"{_join_failure_scenario_names(safe)}."
-        )
-    ] * bool(fix.rows)
+    runs, names = (
+        format_count(sum(row.loss.runs for row in safe), "run"),
+        ", ".join(row.failure for row in safe),
+    )
+    facts = [f"With the final settings, {runs} lost no data under {names}."] * bool(fix.rows)
     facts += [
         f"With the final settings, {limit.setting or 'nothing'} limits {limit.name}"
         f"{f' to {audit_limits.format_value(limit)}' * (not limit.is_endless)}. "
@@ -530,7 +561,3 @@ def _describe_scenario(row: Row, result: AuditResult) -> Iterator[Line]:
     lines += [Line("", f"inconclusive: {doubt}") for doubt in dict.fromkeys(doubts)]
     lines += [Line("", note) for note in row.notes]
     yield from [Line("scenario", f"{row.failure}: {row.title}"), *lines] if lines else ()
-
-
-def _join_failure_scenario_names(rows: Iterable[Row]) -> str:
-    return ", ".join(row.failure for row in rows)

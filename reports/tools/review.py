@@ -23,21 +23,13 @@ from ..account.model import Table
 from ..advice import Line
 from ..terminal import format_answer
 from .audit_advice import name_topics
+from .audit_limits import ABSENCES
 from .audit_verdict import describe_unresolved
 
 MAX_NAMES = 8
 MAX_NAME_LENGTH = 45
 MAX_PATH_LENGTH = 40
 MAX_ROWS = 20
-ABSENCES = {
-    "consumer-away": "a consumer may be away",
-    "partition-idle": "a partition may be idle",
-    "broker-away": "a broker may be away",
-    "producer-away": "a producer may be away",
-    "node-away": "a node may be away",
-    "repair-gap": "repairs may be apart",
-    "row-age": "a row is kept",
-}
 FILE_NOTES = {
     "new": "is new",
     "deleted": "is deleted, and counts for {against} only",
@@ -98,12 +90,13 @@ def _answer(result: ReviewResult, comparison: Comparison) -> str:
     if result.obstacle:
         return f"nothing was compared, because {result.obstacle}"
     if result.verdict is Verdict.INVALID:
+        worse = f"this change is worse than {result.against}"
         if difference := next(filter(fails, measured), None):
-            return f"this change {difference.effect} {difference.when}"
+            return f"{worse}: it {difference.effect} {difference.when}"
         first = next(each for each in result.exposures if each.fails)
         if first.kind == "risk":
-            return f"this change adds the risk {first.name}"
-        return f"this change shortens how long {ABSENCES[first.name]}: {first.before} -> {first.after}"
+            return f"{worse}: it adds the risk {first.name}"
+        return f"{worse}: {ABSENCES[first.name]} for {first.after} (was {first.before})"
 
     if result.verdict is Verdict.UNKNOWN:
         return _explain_unknown(result, measured)
@@ -177,6 +170,7 @@ def _join_comparisons(result: ReviewResult) -> Comparison:
 
     comparisons = [study.comparison for study in result.studies]
     differing = {each.failure for comparison in comparisons for each in comparison.differences}
+    differing |= {name for each in comparisons for name, *_ in each.table if name not in each.same}
     same = (name for comparison in comparisons for name in comparison.same if name not in differing)
     return Comparison(
         labels=(result.against, THIS_CHANGE),
@@ -185,6 +179,7 @@ def _join_comparisons(result: ReviewResult) -> Comparison:
         doubts=tuple(dict.fromkeys(text for each in comparisons for text in each.doubts)),
         meanings={name: text for each in comparisons for name, text in each.meanings.items()},
         notes=tuple(dict.fromkeys(text for each in comparisons for text in each.notes)),
+        waits=tuple(dict.fromkeys(text for each in comparisons for text in each.waits)),
     )
 
 

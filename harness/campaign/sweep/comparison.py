@@ -12,10 +12,11 @@ import msgspec
 
 from ...api.bugs.hazards import UnshownHazard
 from ...api.text.formatting import format_count
+from ...impact.client_waits import WAITING_PRODUCER, WAITS_FOR_SENDS
 from .cells import Cell
 from .clients import describe_clients
 from .design import crashes_clients, list_studied
-from .effects import BOTH, STALE_READS, Effect, Harm, are_alike, merge_stops
+from .effects import BOTH, STALE_READS, Effect, Harm, are_alike, format_span, merge_stops
 from .figures import LOST, STOPS
 from .matrix import Matrix
 from .phrases import get_meaning, join_words, name_row
@@ -57,7 +58,7 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
     differences: tuple[Difference, ...] = ()
     """The worst comes first. For a single configuration, these are its harmful effects."""
     same: tuple[str, ...] = ()
-    """The failures under which nothing differs."""
+    """The failures under which nothing differs and nothing is lost. `notes` has the shared losses."""
     untested: Mapping[str, str] = {}
     """The changed settings on which no run depends, each with the reason."""
     doubts: tuple[str, ...] = ()
@@ -72,6 +73,8 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
     """Each failure, followed by all its effects in each configuration."""
     clients: tuple[str, ...] = ()
     """Sentences that name the clients whose rules the studied settings follow."""
+    waits: tuple[str, ...] = ()
+    """Sentences on the producer that stops for longer than the table says."""
 
 
 def compare_rows(
@@ -94,12 +97,12 @@ def compare_rows(
     shown = [each for each in shown if not _follows_from_stop(each)]
     differences = _merge_stops(shown, labels)
 
-    is_same = [trial for trial in settled if not trial.differs and not any(map(explain_doubt, trial.cells))]
+    alike = [trial for trial in settled if not trial.differs and not any(map(explain_doubt, trial.cells))]
     anomalies = [each.worst.subject for each in shown if each.worst.harm is Harm.ANOMALY]
     comparison = Comparison(
         labels=labels,
         differences=differences,
-        same=tuple(trial.failure.name for trial in is_same if len(labels) > 1),
+        same=tuple(trial.failure.name for trial in alike if len(labels) > 1 and not trial.losing_rows),
         untested=untested or {},
         doubts=tuple(_describe_doubts(trials)),
         notes=tuple(_describe_shared_harm(contrasts, len(trials))) if len(labels) > 1 else (),
@@ -107,6 +110,7 @@ def compare_rows(
         hazards=tuple(_list_hazards(trials, list_studied(matrix))),
         table=tuple((t.failure.name, *(_format_cell(t, cell) for cell in t.cells)) for t in trials),
         clients=tuple(describe_clients(matrix)),
+        waits=tuple(_describe_waits(settled, labels)),
     )
     return msgspec.structs.replace(comparison, answer=_write_answer(comparison, trials))
 
@@ -162,7 +166,13 @@ def _build_difference(contrast: Contrast, labels: Sequence[str]) -> Difference:
     def describe(row: str) -> str:
         if row not in contrast.by_row:
             return "not known"
-        return effect.label if (effect := contrast.by_row[row]) else worst.absence
+        if (effect := contrast.by_row[row]) is None:
+            is_hollow = worst.kind == (Harm.STOP, "writes") and row in contrast.trial.losing_rows
+            return "no stop, but data is lost" if is_hollow else worst.absence
+        # Without its length, a stop until the heal would read as longer than the one that ranks worse.
+        if effect.is_endless and not worst.is_endless:
+            return f"{effect.label.partition(' (')[0]} ({format_span(effect.low, effect.high, 's')})"
+        return effect.label
 
     change: Literal["worse", "better", "differs", "unclear"] = "differs"
     if contrast.is_unclear:
@@ -264,6 +274,23 @@ def _describe_shared_harm(contrasts: Sequence[Contrast], trials: int) -> Iterato
     # Listed only among the failures that are the same, a zone that no row survives would look harmless.
     if fatal := [each.trial.failure.when for each in contrasts if _is_fatal_zone(each)]:
         yield f"Every configuration stops writes until healed {join_words(fatal)}."
+
+
+def _describe_waits(trials: Sequence[Trial], labels: Sequence[str]) -> Iterator[str]:
+    whens: dict[tuple[str, str], list[str]] = {}
+    for trial in (trial for trial in trials if trial.failure.is_timed):
+        rows: dict[str, list[str]] = {}
+        for cell in trial.cells:
+            if wait := cell.figures.get(WAITING_PRODUCER):
+                seconds = f"for {format_span(wait.low, wait.high, 's')}"
+                rows.setdefault("until healed" if wait.until_healed else seconds, []).append(cell.row)
+        for length, names in rows.items():
+            whose = f"With {join_words(names)}, " * (len(names) < len(labels))
+            whens.setdefault((whose, length), []).append(trial.failure.when)
+
+    for (whose, length), failures in whens.items():
+        sentence = f"{whose}{WAITS_FOR_SENDS} stops {length} {join_words(failures)}."
+        yield sentence[0].upper() + sentence[1:]
 
 
 def _is_fatal_zone(contrast: Contrast) -> bool:

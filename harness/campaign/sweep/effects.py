@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ...api import anomalies
 from ...api.diagnosis.units import read_units
 from ...api.impact import END_TO_END
-from ...impact.client_waits import WAITING_PRODUCER, WAITS_FOR_SENDS
+from ...impact.client_waits import WAITING_PRODUCER
 from .cells import Cell
 from .figures import FAILED, IN_FAULTS, LOST, MAX_MARGIN_S, SLOWDOWN, STOPS, Figure
 from .matrix import SCHEDULE
@@ -159,9 +159,6 @@ def _list_stops(cell: Cell) -> Iterator[Effect]:
             remark = f" ({length.removeprefix('for ')})" * (is_endless and cell.nemesis == SCHEDULE)
             length = "until healed" if is_endless else length
             label = f"{subject} stop{'s' * (subject == 'output')} {length}{remark}"
-            if subject == "writes" and (stall := cell.figures.get(WAITING_PRODUCER)):
-                longer = "until healed" if stall.until_healed else format_span(stall.low, stall.high, "s")
-                label += f" ({longer} for {WAITS_FOR_SENDS})"
             action = f"stops {subject} {length}"
             excess = action if is_endless else f"stops {subject} for longer"
             absence = f"{subject} do{'es' * (subject == 'output')} not stop"

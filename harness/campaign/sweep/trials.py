@@ -59,6 +59,10 @@ class Trial:
         kind = {"is_timed": self.failure.is_timed, "is_calm": self.is_calm}
         return {cell.row: list_effects(cell, **kind) for cell in self.cells if cell.runs}
 
+    @property
+    def losing_rows(self) -> list[str]:
+        return [row for row, effects in self.effects.items() if any(e.harm is Harm.LOSS for e in effects)]
+
     @cached_property
     def contrasts(self) -> list[Contrast]:
         return list(_list_contrasts(self))

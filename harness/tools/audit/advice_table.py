@@ -154,7 +154,7 @@ class AdviceTable(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
             return ""
         first, *others = (self.advice[name].tested_on if name in self.advice else () for name in names)
         releases = [release for release in first if all(release in other for other in others)]
-        return f"{what} on {self.product} {join_names_as_english_list(releases)}" if releases else ""
+        return f"{what} worked on {self.product} {join_names_as_english_list(releases)}" if releases else ""
 
 
 def add_warnings(advice: Advice, warnings: Iterable[Advice]) -> Advice:
@@ -176,9 +176,10 @@ def collect_change(advice: Advice) -> dict[str, str]:
     return {name: format_setting_value(value) for change in changes for name, value in change.items()}
 
 
-def mark_simulated(advice: Advice, where: str = "in simulation") -> Advice:
-    """Return `advice` with the record that runs have tested the settings that its steps leave."""
-    return replace(advice, verified="; ".join(filter(None, (f"the final settings {where}", advice.verified))))
+def mark_simulated(advice: Advice, where: str, outcome: str) -> Advice:
+    """Return `advice` with the `outcome` of the runs that tested the settings that its steps leave."""
+    tested = f"with the final settings {where}, {outcome}"
+    return replace(advice, verified="; ".join(filter(None, (tested, advice.verified))))
 
 
 def _has_command(steps: Iterable[Step]) -> bool:

@@ -72,7 +72,7 @@ def test_a_loss_leads_and_its_price_follows():
     )
     assert list_rows(comparison) == [
         ("better", "cut", "107 writes lost", "nothing lost"),
-        ("worse", "cut", "writes do not stop", "writes stop for 30 s"),
+        ("worse", "cut", "no stop, but data is lost", "writes stop for 30 s"),
     ]
     assert comparison.same == ("killed",)
     assert comparison.table == (
@@ -88,6 +88,14 @@ def test_a_loss_that_all_rows_share_is_a_note_and_hides_no_hazard():
     assert comparison.answer == "x=1 stops writes until healed when it is killed"
     assert comparison.hazards == (hazard,)
     assert comparison.notes == ("Every configuration loses data when it is cut off.",)
+    assert comparison.same == ()
+
+
+def test_a_stop_until_the_heal_has_its_seconds_beside_a_longer_one():
+    comparison = compare(killed=[struck(20, until_healed=True), struck(55, until_healed=True)])
+    assert list_rows(comparison) == [
+        ("worse", "killed", "writes stop until healed (20 s)", "writes stop for 55 s")
+    ]
 
 
 def test_the_largest_difference_leads():

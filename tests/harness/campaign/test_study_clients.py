@@ -42,13 +42,15 @@ def test_only_a_varied_setting_of_a_client_names_that_client(vary, keys, sentenc
     assert describe_clients(build(vary, **keys)) == sentences
 
 
-@pytest.mark.parametrize(("stall_s", "text"), [(20.1, "until healed"), (14, "14 s")])
+@pytest.mark.parametrize(("stall_s", "text"), [(20.1, "until healed"), (14, "for 14 s")])
 def test_a_stop_is_shown_for_both_kinds_of_producer(stall_s, text):
     line = struck(8)
     impact = msgspec.structs.replace(line.impact, measures=(Measure(WAITING_PRODUCER, stall_s, "s"),))
     comparison = compare(cut=[struck(), msgspec.structs.replace(line, impact=impact)])
-    both = f"writes stop for 8 s ({text} for a Java producer that waits for each send)"
-    assert list_rows(comparison) == [("worse", "cut", "writes do not stop", both)]
+    assert list_rows(comparison) == [("worse", "cut", "writes do not stop", "writes stop for 8 s")]
+    assert comparison.waits == (
+        f"With x=2, a Java producer that waits for each send stops {text} when it is cut off.",
+    )
 
 
 def test_the_skewed_clock_is_the_one_that_stamps_writes():

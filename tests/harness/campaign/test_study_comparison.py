@@ -214,5 +214,5 @@ def test_the_table_fits_any_number_of_configurations(count, monkeypatch):
     texts = ("8 to 10 s of writes lost (88 to 109 writes)",) * count
     loss = Difference(failure="followers lag, then a disk is lost", kind="loss", change="worse", texts=texts)
     lines = list(format_table(build_table(Comparison(labels=labels, differences=(loss,), same=("a", "b")))))
-    assert max(map(len, lines)) <= 100 and lines[-1].split() == ["same", "a,", "b"]
+    assert max(map(len, lines)) <= 100 and lines[-1].split() == ["same", "nothing", "lost:", "a,", "b"]
     assert all(label in "\n".join(lines) for label in labels)

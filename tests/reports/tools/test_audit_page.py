@@ -73,7 +73,7 @@ def test_the_terminal_shows_cells_diff_cost_and_what_was_left_out() -> None:
     text = format_audit_result_for_terminal(RESULT, Path("/audit/audit.html"))
     assert "\x1b" not in text
     for expected in (
-        "in 2 of 4 runs",
+        "  2 of 4 runs",
         "inconclusive",
         "\n-\tacks=1\n+\tacks=all\n",
         "writes now stop during disk",
@@ -93,10 +93,19 @@ def test_a_cost_is_stated_only_for_the_failures_that_were_measured() -> None:
     assert "Cost" not in render()
 
 
-def test_the_goal_follows_the_verdict_even_without_room_for_the_steps() -> None:
+def test_the_fix_follows_the_table_once_even_without_room_for_the_steps() -> None:
     page = Path("/audit/audit.html")
-    short, full = format_audit_summary(RESULT, page, lines=11), format_audit_result_for_terminal(RESULT, page)
-    assert all(text.split("\n\n")[2].startswith("  goal       set acks=all\n") for text in (short, full))
-    assert len(short.splitlines()) <= 11
-    assert "fix        acks=all, for crash" in full and "  fix " not in short
+    short, full = format_audit_summary(RESULT, page, lines=10), format_audit_result_for_terminal(RESULT, page)
+    usual = format_audit_summary(RESULT, page)
+    assert short.split("\n\n")[2].startswith("  fix        set acks=all\n") and len(short.splitlines()) <= 10
+    for text in (usual, full):
+        assert text.split("\n\n")[2].startswith("  fix        set acks=all, for crash\n")
+    assert [text.count("  set acks=all") for text in (short, usual, full)] == [1, 1, 1]
     assert "Goal:</strong> set acks=all." in render_audit_html_page(RESULT)
+
+
+def test_the_table_has_plain_words_beside_the_name_and_the_headline_counts_its_rows() -> None:
+    row = replace(RESULT.rows[0], title="Leader killed", scenarios=("early", "late"))
+    lines = format_audit_summary(replace(RESULT, rows=(row,)), Path("audit.html")).splitlines()
+    assert lines[0].endswith("(1 scenario simulated)")
+    assert lines[3] == "  leader killed  crash     2 of 4 runs"

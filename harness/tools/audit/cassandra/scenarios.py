@@ -119,7 +119,7 @@ def _crash_while_lagging(replacement: ScenarioGroup) -> ScenarioGroup:
             replace(each, kind="power") if each.kind == "wipe" else each for each in scenario.faults
         ),
     )
-    title = "A node crashes while another lags"
+    title = "Node killed while one lags"
     return ScenarioGroup(CRASH_WHILE_LAGGING, title, False, (scenario,), cluster=replacement.cluster)
 
 
@@ -166,7 +166,7 @@ def _build_replication_raise(
 
 
 def _build_late_repair(configuration: Configuration, cluster: Cluster) -> ScenarioGroup:
-    title = "Deletes wait for the next repair"
+    title = "Deletes await repair"
     if not can_miss_deletes(cluster):
         return ScenarioGroup(LATE_REPAIR, title, True, skipped=_explain_safe_deletes(cluster))
     interval_ms = configuration.repair_interval_ms

@@ -16,6 +16,7 @@ from ....api.advice import Advice
 from ....api.errors import UserError
 from ....api.impact import Impact
 from ....api.registry import is_simulated
+from ....api.text.formatting import format_count
 from ..advice_table import mark_simulated
 from ..model import Need, Patch, list_patches
 from .failures import LOSSES, Scenario, ScenarioGroup
@@ -80,9 +81,14 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
 def add_advice(fix: Fix, advice: Advice, diffs: Sequence[Patch]) -> Fix:
     """Return `fix` with its steps and diffs, and with the keys that are derived from them."""
     real = next((row.backend for row in fix.rows if not is_simulated(row.backend)), None)
+    cells = [row.loss for row in fix.rows if row.failure in fix.prevents] or [row.loss for row in fix.rows]
+    runs, lossy = sum(cell.runs for cell in cells), sum(cell.found for cell in cells)
+    outcomes = [f"{runs - lossy} of {format_count(runs, 'run')} lost no data"] * bool(runs)
     # A limit that follows from arithmetic alone has no run.
-    if fix.rows or any(limit.probes for limit in fix.limits):
-        advice = mark_simulated(advice, f"in a new cluster on {real}" if real else "in simulation")
+    outcomes += ["the new limit held"] * any(limit.probes for limit in fix.limits)
+    if outcomes:
+        where = f"in a new cluster on {real}" if real else "in simulation"
+        advice = mark_simulated(advice, where, " and ".join(outcomes))
     return msgspec.structs.replace(
         fix,
         advice=advice,

@@ -63,7 +63,11 @@ def explain_side_effects(
                 cause=cause,
                 remedy=remedy,
                 verified=is_cured,
-                advice=mark_simulated(replace(advice, basis="control-run")) if is_cured else advice,
+                advice=mark_simulated(
+                    replace(advice, basis="control-run"), "in simulation", "it did not recur"
+                )
+                if is_cured
+                else advice,
             )
         )
     return tuple(effects)

@@ -133,13 +133,13 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
         return (
             ScenarioGroup(
                 "broker-crash",
-                "A broker crashes",
+                "Leader killed",
                 True,
                 (*self._list_delete_scenarios(), *self._build_leader_failure_scenarios("kill", "crashes")),
             ),
             ScenarioGroup(
                 "isolated-leader",
-                "The leader is isolated",
+                "Leader cut off",
                 True,
                 self._build_leader_failure_scenarios("partition", "is isolated", isolation),
             ),
@@ -148,42 +148,38 @@ class KafkaScenarios(msgspec.Struct, frozen=True):
             ),
             ScenarioGroup(
                 "power-loss-one-node",
-                "One broker loses power",
+                "Leader loses power",
                 True,
                 self._build_leader_failure_scenarios("power", "loses power"),
             ),
             ScenarioGroup(
                 "lost-disk",
-                "One broker loses its disk",
+                "Leader loses disk",
                 True,
                 self._build_leader_failure_scenarios("wipe", "loses its disk"),
             ),
             ScenarioGroup(
                 "two-brokers-down",
-                "Two brokers are down",
+                "Two brokers killed",
                 False,
                 self._two_broker_scenarios(),
                 "" if self.brokers > 1 else "there is only one broker",
             ),
             *(
-                [
-                    ScenarioGroup(
-                        "lost-rack", "A rack or zone is lost", False, self._list_rack_scenarios(shared)
-                    )
-                ]
+                [ScenarioGroup("lost-rack", "Zone loses disks", False, self._list_rack_scenarios(shared))]
                 if (shared := self.rack_replicas)
                 else []
             ),
             ScenarioGroup(
                 "power-loss-everywhere",
-                "All brokers lose power",
+                "Power lost",
                 False,
                 (self._build_power_outage_scenario(),),
             ),
             ScenarioGroup(
-                "consumer-crash", "A consumer crashes", True, (self._build_consumer_crash_scenario(),)
+                "consumer-crash", "Consumer killed", True, (self._build_consumer_crash_scenario(),)
             ),
-            ScenarioGroup("added-partitions", "Partitions are added", True, (self._build_growth_scenario(),)),
+            ScenarioGroup("added-partitions", "Partitions added", True, (self._build_growth_scenario(),)),
         )
 
     @property

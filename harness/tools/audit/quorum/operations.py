@@ -55,7 +55,7 @@ def build_replacement(cluster: Cluster) -> ScenarioGroup:
     )
     scenarios, skipped = ((scenario,), "") if local.size > 1 else ((), ONE_NODE)
     return ScenarioGroup(
-        "rolling-replacement", "All nodes are replaced", True, scenarios, skipped, local.build_spec()
+        "rolling-replacement", "All nodes replaced", True, scenarios, skipped, local.build_spec()
     )
 
 
@@ -83,7 +83,7 @@ def build_lagging_replacement(cluster: Cluster) -> list[ScenarioGroup]:
     return [
         ScenarioGroup(
             "lagging-replacement",
-            "A node is replaced while another lags",
+            "Node replaced while one lags",
             False,
             (scenario,),
             cluster=local.build_spec(),
@@ -100,9 +100,7 @@ def build_replication_raise(cluster: Cluster) -> ScenarioGroup:
     scenario = raise_replication(before, after)
     nodes = [max(count, after) for count in local.replicas]
     spec = local.build_spec(nodes=nodes)
-    return ScenarioGroup(
-        "replication-raised", "The replication factor is raised", True, (scenario,), cluster=spec
-    )
+    return ScenarioGroup("replication-raised", "Replicas added", True, (scenario,), cluster=spec)
 
 
 def raise_replication(before: int, after: int, *, lagging: bool = False, **more: Any) -> Scenario:
@@ -153,7 +151,7 @@ def build_rack_loss(cluster: Cluster, racks: Sequence[int], *, uses_racks: bool)
     scenario = fail_nodes(local, "wipe", nodes, "a rack is destroyed", size=spec.nodes)
     # Only some of the keys have several replicas in the rack, and requests for the others time out.
     scenario = msgspec.structs.replace(scenario, rate=60, clients=18)
-    return ScenarioGroup("rack-loss", "A rack is lost", False, (scenario,), cluster=spec)
+    return ScenarioGroup("rack-loss", "Rack lost", False, (scenario,), cluster=spec)
 
 
 def build_failover(cluster: Cluster, risk: str) -> ScenarioGroup:
@@ -166,7 +164,7 @@ def build_failover(cluster: Cluster, risk: str) -> ScenarioGroup:
         risk=risk,
     )
     return ScenarioGroup(
-        "datacenter-failover", "The driver fails over", False, (scenario,), cluster=cluster.build_spec()
+        "datacenter-failover", "Driver fails over", False, (scenario,), cluster=cluster.build_spec()
     )
 
 
@@ -179,5 +177,5 @@ def build_data_center_loss(cluster: Cluster) -> ScenarioGroup:
         settings={"client.remote.failover": True},
     )
     return ScenarioGroup(
-        "datacenter-loss", "A data center is lost", False, (scenario,), cluster=cluster.build_spec()
+        "datacenter-loss", "Data center lost", False, (scenario,), cluster=cluster.build_spec()
     )

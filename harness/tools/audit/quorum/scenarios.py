@@ -60,14 +60,12 @@ def list_node_failures(cluster: Cluster) -> list[ScenarioGroup]:
 
     isolation = _isolate_node() if local.size > 1 else ()
     return [
-        fail_one("node-crash", "A node crashes", "kill", "a node crashes"),
-        ScenarioGroup(
-            "isolated-node", "A node is isolated", True, isolation, "" if isolation else ONE_NODE, spec
-        ),
+        fail_one("node-crash", "Node killed", "kill", "a node crashes"),
+        ScenarioGroup("isolated-node", "Node cut off", True, isolation, "" if isolation else ONE_NODE, spec),
         *_split_network(local),
         ScenarioGroup("rolling-restart", "Rolling restart", True, (restarts,), cluster=spec),
-        fail_one("power-loss-one-node", "One node loses power", "power", "a node loses power"),
-        fail_one("lost-disk", "A node returns with an empty disk", "wipe", "a node loses its disk"),
+        fail_one("power-loss-one-node", "Node loses power", "power", "a node loses power"),
+        fail_one("lost-disk", "Node loses disk", "wipe", "a node loses its disk"),
     ]
 
 
@@ -78,11 +76,11 @@ def list_wider_failures(cluster: Cluster) -> list[ScenarioGroup]:
     blackout = Fault(at_ms=START_MS + 500, kind="power", selector="all", duration_ms=2_000)
     return [
         ScenarioGroup(
-            "two-nodes-down", "Two nodes are down", False, two, "" if two else ONE_NODE, local.build_spec()
+            "two-nodes-down", "Two nodes killed", False, two, "" if two else ONE_NODE, local.build_spec()
         ),
         ScenarioGroup(
             "power-loss-everywhere",
-            "All nodes lose power",
+            "Power lost",
             False,
             (build_scenario("all nodes lose power at the same moment", blackout, outage=0),),
             cluster=cluster.build_spec(),
@@ -110,7 +108,7 @@ def build_clock_skew(cluster: Cluster, skew_ms: int, *, risk: str = "") -> Scena
     local = cluster.keep_local()
     # It takes two clocks, and the nodes stamp the writes.
     spec = local.build_spec(nodes=[2] if local.size == 1 else ())
-    return ScenarioGroup("clock-skew", "One clock is ahead", not risk, (scenario,), cluster=spec)
+    return ScenarioGroup("clock-skew", "Clock skewed", not risk, (scenario,), cluster=spec)
 
 
 def fail_nodes(
@@ -191,6 +189,4 @@ def _split_network(cluster: Cluster) -> list[ScenarioGroup]:
     scenario = build_scenario(
         f"{size} nodes are cut off from the others, but not from clients", cut, outage=0
     )
-    return [
-        ScenarioGroup("network-split", "The network splits", True, (scenario,), cluster=cluster.build_spec())
-    ]
+    return [ScenarioGroup("network-split", "Network split", True, (scenario,), cluster=cluster.build_spec())]

@@ -51,7 +51,7 @@ def test_values_stay_text_in_a_shell():
     assert shlex.split(advice.steps[0].command) == ["tool", *names, "x y"]
     assert (advice.steps[0].text, advice.verified) == (
         "drop a b, $(reboot), {raw}",
-        "the steps on Tool 1.0 and 2.0",
+        "the steps worked on Tool 1.0 and 2.0",
     )
 
 
@@ -68,7 +68,7 @@ def test_a_false_precondition_removes_its_step():
 def test_combined_advice_names_only_the_releases_that_ran_every_command():
     table = load(old={**ROW, "steps": [STEP]}, new={**ROW, "tested_on": ["2.0"], "steps": [STEP]})
     parts = [table.build(name, names="a", raw="") for name in ("old", "new")]
-    assert table.combine(parts).verified == "each command on Tool 2.0"
+    assert table.combine(parts).verified == "each command worked on Tool 2.0"
 
 
 @pytest.mark.parametrize("typo", [{"costs": "an outage"}, {"only_if": [{"text": "a", "chek": "b"}]}])

@@ -62,7 +62,7 @@ def test_the_defaults_of_an_image_get_their_goal_before_any_other_change():
     result = audit(DEFAULTS, "all")
     for render in (format_audit_summary, format_audit_result_for_terminal):
         text = render(result, Path("audit.html"))
-        assert re.search(r"\n\n  goal .*3 replicas, and then set min.insync.replicas=2", text)
+        assert re.search(r"\n\n  fix .*3 replicas, and then set min.insync.replicas=2", text)
         assert "committed offsets have one replica" in " ".join(text.split())
     seen = {effect.advice.name for effect in result.side_effects}
     assert [flaw.state for flaw in result.flaws if flaw.name in seen] == ["found"]
@@ -139,7 +139,7 @@ def test_a_quorum_of_two_replicas_shows_its_outage_and_gets_a_third_instead():
     fix = result.fixes[0]
     before, after = fix.cost.impacts["node-crash"]
     assert (before.writes.longest_s, after.writes.longest_s) == (0, pytest.approx(5, abs=1))
-    assert "writes stopped 1 s or less -> 5." in " ".join(
+    assert "writes stopped 1 s or less 5." in " ".join(
         format_audit_summary(result, Path("audit.html")).split()
     )
     assert fix.alternative.change["replication_factor"] == "3"

@@ -1,5 +1,6 @@
 """An audit uses the release, the client and the timeouts of the configuration, and names its known flaws."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -286,7 +287,8 @@ def test_a_newer_client_is_a_verified_fix(run):
     assert [(fix.prevents, fix.change) for fix in result.fixes] == [
         ((name,), {"client": "java (4.0 or later)"}) for name in LATE
     ]
-    assert "the Java client has from 4.0 (--client java) verified the final settings in simulation" in text
+    verified = r"verified with the final settings in simulation, (\d+) of \1 runs? lost no data"
+    assert re.search(rf"has from 4.0 \(--client java\) {verified}", text)
     assert not run(TRANSACTIONS, client="librdkafka", missed=True)[0].fixes
 
 
