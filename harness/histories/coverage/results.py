@@ -76,7 +76,9 @@ def parse_count(value: Any) -> int | None:
 def _is_echo(f: str, one: _Return) -> bool:
     """Return True if the result repeats the argument, or supplies one that the invocation omits."""
     if one.argument is not None:
-        return one.result == one.argument or str(one.result) == str(one.argument)
+        # Python takes True for 1, which would leave the answer to `add 1` unread.
+        is_same_kind = isinstance(one.result, bool) == isinstance(one.argument, bool)
+        return (is_same_kind and one.result == one.argument) or str(one.result) == str(one.argument)
     is_store = f.lower() in (vocabulary.STORES | {"remove", "send", "transfer"}) - {"delete"} - COUNTS
     return (is_store or f.lower() == "add") and not isinstance(one.result, bool)
 

@@ -201,3 +201,17 @@ def test_a_checked_field_is_not_reported_as_unused():
         mapping={"checks": {"put/old": "previous"}},
     )
     assert result.mapping.unused_fields == ("ttl",)
+
+
+def test_a_flag_is_not_taken_for_the_element_that_was_added() -> None:
+    def check_answer(answer: Any):
+        events = [
+            {"process": 0, "type": kind, "f": f, "value": value}
+            for f, asked, answered in [("add", 1, True), ("add", 0, answer), ("read", None, [0, 1])]
+            for kind, value in (("invoke", asked), ("ok", answered))
+        ]
+        return chaos_harness.check(events, model="set")
+
+    assert check_answer(True).verdict == "valid"
+    with pytest.raises(UserError, match="add/result=count"):
+        check_answer(False)
