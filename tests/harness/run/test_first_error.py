@@ -2,6 +2,8 @@
 
 import pytest
 
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.api.anomalies import Row
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.failures import IntentionalExit, is_accepted, validate_signatures
 from chaos_harness.harness.files.first_error import find_environmental_cause, find_first_error
@@ -192,3 +194,11 @@ def test_crash_is_named_after_the_first_frame_of_the_server(log, function):
 )
 def test_signature_that_an_earlier_release_printed_is_still_accepted(accepted, function):
     assert find_first_error(go_trace(MAP, APPLY), 2, [accepted]).cause == f"fatal-error-broken@{function}"
+
+
+def test_an_anomaly_that_a_plugin_declares_can_be_accepted(monkeypatch):
+    checker = type(registry.load("checkers", "set"))
+    monkeypatch.setattr(checker, "anomalies", {"bag-shrank": Row("an element disappeared")})
+    validate_signatures(["bag-shrank:set@kill"])
+    with pytest.raises(UserError, match="expected a signature"):
+        validate_signatures(["bag-grew:set@kill"])
