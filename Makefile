@@ -8,7 +8,7 @@ PROFILE ?= large
 # The tests start hundreds of interpreters. Without cached bytecode, each would compile the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help figures bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
+.PHONY: help figures figures-speed figures-findings figures-servers bursts bursts-servers kafka-flaws kafka-differences kafka-clients kafka-limits kafka-rules kafka-workloads kafka-search libraries false-alarms install demo lint types test check test-heavy test-real test-long check-long campaign check-sdks \
 	compare-release check-compose check-failovers check-released check-properties check-audit check-mutants check-published-bugs check-sanitizers docs studies studies-real failures-real screenshots site release clean
 
 # Create .venv with an editable installation and the development tools.
@@ -201,8 +201,12 @@ libraries: $(VENV)/installed
 compare-release: $(VENV)/installed
 	$(BIN)/python benchmarks/releases/compare.py $(if $(RELEASE),--release $(RELEASE))
 
-# Measure the figures under "Speed" in benchmarks/RESULTS.md that need no server. It needs Go and an idle machine.
-figures: $(VENV)/installed
+# Measure each figure of benchmarks/RESULTS.md that takes less than ten minutes. It needs Go, what `.ci/run`
+# installs, and an idle machine.
+figures: figures-speed figures-findings figures-servers
+
+# Time the simulator and the checkers.
+figures-speed: $(VENV)/installed
 	scratch=$$(mktemp -d) && trap 'rm -rf "$$scratch"' EXIT && \
 	git archive $$(sed -n 's/^## .*commit \(.*\))$$/\1/p' CHANGELOG.md | head -1) | tar -x -C "$$scratch" && \
 	go build -C benchmarks/porcupine -o "$$scratch/porcupine" . && \
@@ -211,6 +215,30 @@ figures: $(VENV)/installed
 	$(BIN)/python benchmarks/serializers.py
 	$(BIN)/python benchmarks/log_checkers.py
 	$(BIN)/python benchmarks/impact.py
+	$(BIN)/python benchmarks/decoders.py
+
+# These commands exit with 1 when they find what they look for.
+FOUND = --jobs 1 --out chaos-runs/figures || test $$? = 1
+HAZARD = $(BIN)/chaos test --seed 100 --seeds 5
+# Count the simulated runs that show the best-known hazards.
+figures-findings: $(VENV)/installed
+	$(HAZARD) --workload produce --nemesis leader-kill --set acks=0 $(FOUND)
+	$(HAZARD) --workload produce --nemesis leader-kill --set acks=1 $(FOUND)
+	$(HAZARD) --workload produce --nemesis leader-kill --set enable.idempotence=false $(FOUND)
+	$(HAZARD) --workload produce --nemesis partition+leader-kill --set enable.idempotence=false \
+		--set max.in.flight.requests.per.connection=5 $(FOUND)
+	$(HAZARD) --workload counter --nemesis kill --set counter.retry=true $(FOUND)
+	$(HAZARD) --workload register --nemesis partition --set conflict=lww --set read.repair=none $(FOUND)
+	$(HAZARD) --workload register --nemesis partition --set conflict=lww --set sloppy.quorum=true --nodes 5 $(FOUND)
+	$(BIN)/chaos test --nemesis partition --workload eos --set kafka.version=4.4.0 --seeds 20 --as-drawn $(FOUND)
+	$(BIN)/python benchmarks/absences.py compaction
+	$(BIN)/chaos sweep --matrix durability --seed 100 --seeds 2 $(FOUND)
+
+# Measure the load on real servers, and the cost of observing requests.
+figures-servers: $(VENV)/installed
+	$(BIN)/python benchmarks/load.py
+	$(BIN)/python benchmarks/kafka_rates.py
+	$(BIN)/python benchmarks/compose_requests.py
 
 # Test correct systems beside two busy loops, and list the runs that report a failure (about an hour).
 false-alarms: $(VENV)/installed
