@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from .anomalies import Row, get_anomaly_definition
+from .anomalies import get_anomaly_definition
 from .errors import UserError
 from .results import Anomaly, Blame
 
@@ -175,7 +175,7 @@ def validate_signatures(accepted: Iterable[str]) -> None:
     """Raise `UserError` for a value of `--accept` that no signature can match."""
     for text in accepted:
         kind, _, cause = text.partition(":")
-        is_known = kind in (*CHECKERS, FLAW, WRONG_DATA, PROVOKED_BY) or get_anomaly_definition(kind) != Row("")
+        is_known = kind in (*CHECKERS, FLAW, WRONG_DATA, PROVOKED_BY) or get_anomaly_definition(kind).meaning
         if not is_known or len(text) > MAX_SIGNATURE_LENGTH or not re.fullmatch(r"[\w.@*-]+", cause):
             raise UserError(
                 f"--accept {text[:MAX_SIGNATURE_LENGTH]!r}: expected a signature as a run's summary prints "
