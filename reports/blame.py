@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ..harness.api.anomalies import Cause
 from ..harness.api.config.stated_guarantee import UNSTATED
 from ..harness.api.results import TOLERANCE_EXCEEDED
 from ..harness.api.settings import format_setting_value
@@ -116,6 +117,8 @@ def describe_cause(anomaly: Mapping[str, Any]) -> str:
     if isinstance(choice, Mapping):
         setting = _describe_setting(choice)
         meaning = f"{setting} permits this" if blamed == "configuration" else f"{meaning}: {setting}"
+        if (choice.get("setting"), anomaly.get("cause")) == ("acks", Cause.REPEATED):
+            meaning += " (idempotence needs acks=all, so a retried record is stored again)"
         if choice.get("note") and not describe_fix(anomaly):
             meaning += f" ({choice['note']})"
         if choice.get("safe") is None:

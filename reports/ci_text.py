@@ -2,59 +2,60 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
-from .account.suite import SuiteAccount, TestAccount
-from .advice import replace_control_characters
-from .terminal import format_advice, format_failure, format_lines, format_table, get_width, wrap
+from ..harness.api.text.formatting import format_count
+from .account.model import Table
+from .account.suite import MAX_CELL_LENGTH, Measurement, SuiteAccount, TestAccount
+from .advice import Line
+from .terminal import (
+    format_advice,
+    format_answer,
+    format_failure,
+    format_lines,
+    format_table,
+    get_width,
+    wrap,
+)
 
-OUTCOME_WIDTH = 9
-MEASURED_WIDTH = 29
-FIGURES_WIDTH = 62
-"""The width of all columns except that of the names."""
-
-
-class SuiteTable:
-    """The table of a suite. Its rows are printed as the tests end, so only the names decide its widths."""
-
-    def __init__(self, names: Iterable[str], *, has_limits: bool) -> None:
-        room = get_width() - FIGURES_WIDTH
-        self._name_width = max(len("test"), min(max(map(len, names), default=0), room))
-        self._has_limits = has_limits
-
-    def format_header(self) -> str:
-        figures = f"{'measured':<{MEASURED_WIDTH}}  {'limit' * self._has_limits}".rstrip()
-        return f"{'':<{OUTCOME_WIDTH}}{'test':<{self._name_width}}  runs  {figures}"
-
-    def format_rows(self, test: TestAccount) -> list[str]:
-        """Return the rows of a test. A name that is too long for its column has a line of its own."""
-        outcome, name = test.outcome.ljust(OUTCOME_WIDTH), replace_control_characters(test.name)
-        lines = []
-        if len(name) > self._name_width:
-            lines += wrap(outcome, name)
-            outcome, name = " " * OUTCOME_WIDTH, ""
-
-        start = f"{outcome}{name:<{self._name_width}}  {test.runs:>4}  "
-        for measured, limit in test.measurements:
-            lines += wrap(start, f"{measured:<{MEASURED_WIDTH}}  {limit}".rstrip())
-            start = " " * len(start)
-        return lines
+FIXED_WIDTH = 21
+"""The width of the outcome, the number of runs and the gaps in the table."""
+MIN_NAME_WIDTH = 20
 
 
-def format_ending(suite: SuiteAccount) -> str:
-    """Return all that follows the table: each failure, the notes, and the verdict."""
-    blocks = []
-    for test in suite.tests:
-        body = [
-            *(line for reason in test.reasons for line in wrap("  ", reason)),
-            *format_details(test, "  "),
-        ]
-        if test.has_section and body:
-            # A script may take a line that begins with `passed:` for the verdict.
-            label = "remarks" if test.outcome == "passed" else test.outcome
-            blocks.append([*wrap(f"{label}: ", test.name), *body])
-    blocks.append([*format_lines(suite.notes), *wrap(f"{suite.outcome}: ", suite.summary)])
-    return "\n" * bool(suite.tests) + "\n\n".join("\n".join(block) for block in blocks)
+def format_suite(suite: SuiteAccount, notes: Sequence[Line] = (), *, colour: bool = False) -> str:
+    """Return the answer, a table of the tests, each failure, the notes, and the line that scripts read."""
+    last = wrap(f"{suite.outcome}: ", suite.summary)
+    if not suite.tests:
+        return "\n".join([*format_lines(suite.notes), *last])
+
+    worst = suite.tests[0]
+    alike = sum(test.outcome == worst.outcome for test in suite.tests)
+    result = "had no conclusive result" if worst.outcome == "unknown" else worst.outcome
+    headline = f"{suite.outcome}: {alike} of {format_count(len(suite.tests), 'test')} {result}"
+    step = "add --seed random to try other seeds"
+    if worst.outcome != "passed":
+        step = f"begin with the test '{worst.name}'"
+    sections = (_format_section(test) for test in suite.tests if test.has_section)
+    foot = [*suite.notes, *notes, Line("next", step)]
+    return format_answer(headline, _build_table(suite.tests), *sections, foot, last, colour=colour)
+
+
+def _build_table(tests: Sequence[TestAccount]) -> Table:
+    figures = [test.measurements or (Measurement(""),) for test in tests]
+    measured, limit = (max(len(row[column]) for rows in figures for row in rows) for column in (0, 1))
+    # A long name must not break up the figures.
+    room = max(MIN_NAME_WIDTH, get_width() - FIXED_WIDTH - min(measured, MAX_CELL_LENGTH) - limit)
+    rows: list[tuple[str, ...]] = []
+    for test, (first, *others) in zip(tests, figures, strict=True):
+        rows.append((test.outcome, "\n".join(wrap("", test.name, width=room)), str(test.runs), *first))
+        rows += (("", "", "", *other) for other in others)
+    return Table(("", "test", "runs", "measured", "limit" if limit else ""), rows, right=[2])
+
+
+def _format_section(test: TestAccount) -> list[Line | str]:
+    body = [*(line for reason in test.reasons for line in wrap("  ", reason)), *format_details(test, "  ")]
+    return [Line(test.outcome, test.name), *body] if body else []
 
 
 def format_details(test: TestAccount, indent: str = "") -> list[str]:
@@ -69,9 +70,10 @@ def _list_details(test: TestAccount) -> Iterator[str]:
     yield from format_lines(test.details)
     for place, seed in enumerate(test.seeds):
         yield from [""] * bool(place)
-        yield from wrap("  ", seed.heading, "    ")
-        for block in format_failure(seed.failure) if seed.failure else ():
-            yield from block
+        # The table of the seeds already has the result of the first.
+        yield from wrap("  ", seed.heading, "    ") if place or not test.tables else ()
+        story, causes = format_failure(seed.failure) if seed.failure else ([], [])
+        yield from (*story, *[""] * bool(story and causes), *causes)
         yield from format_lines(seed.lines)
     yield from format_advice(test.advice)
     yield from format_lines(test.notes)

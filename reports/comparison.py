@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from ..harness.campaign.sweep.comparison import SEPARATOR, Comparison
 from .account.model import Table
 from .advice import Line
+from .hazards import list_hazard_lines
 
 MAX_COLUMNS = 3
 """More configurations do not fit side by side, so each gets a row."""
@@ -71,7 +72,4 @@ def list_lines(comparison: Comparison, headline: str = "") -> Iterator[Line]:
     yield from (Line("anomaly", f"{name}: {meaning}") for name, meaning in comparison.meanings.items())
     yield from (Line("note", note) for note in comparison.notes if note[1:-1] not in headline)
     yield from (Line("client", sentence) for sentence in (*comparison.waits, *comparison.clients))
-    for hazard in comparison.hazards:
-        yield Line("not shown", hazard.describe())
-        if hazard.command:
-            yield Line("to see it", hazard.command, is_command=True)
+    yield from list_hazard_lines(comparison.hazards, "the runs with that value")

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import msgspec
 
 from ..harness.api.bugs.hazards import UnshownHazard
-from .advice import LABEL_WIDTH, replace_control_characters
+from .advice import LABEL_WIDTH, Line, replace_control_characters
+
+RISK = "risk"
+PROVOKE = "provoke it"
 
 
 def read_hazards(result: Mapping[str, Any]) -> list[UnshownHazard]:
@@ -19,10 +22,15 @@ def read_hazards(result: Mapping[str, Any]) -> list[UnshownHazard]:
         return []
 
 
+def list_hazard_lines(hazards: Iterable[UnshownHazard], runs: str = "these runs") -> Iterator[Line]:
+    for hazard in hazards:
+        yield Line(RISK, f"{hazard.describe()}; it did not happen in {runs}")
+        if hazard.command:
+            yield Line(PROVOKE, hazard.command, is_command=True)
+
+
 def format_hazards(hazards: Iterable[UnshownHazard], indent: str = "") -> list[str]:
     return [
-        f"{indent}{label:<{LABEL_WIDTH}} {replace_control_characters(text)}"
-        for hazard in hazards
-        for label, text in (("not shown", hazard.describe()), ("to see it", hazard.command))
-        if text
+        f"{indent}{line.label:<{LABEL_WIDTH}} {replace_control_characters(line.text)}"
+        for line in list_hazard_lines(hazards)
     ]

@@ -26,6 +26,7 @@ from .defaults import build_defaults_table
 from .excerpt import MAX_OPERATIONS_SHOWN, select_history_around_anomalies
 from .faults import FaultBand, build_timeline_bars_for_faults
 from .findings import collect_definitions, get_checker_results, load_optional_plugin
+from .hazards import PROVOKE, RISK
 from .impact import list_caveats, read_impact
 from .lag import Lag, build_lag_chart
 from .lanes import Lane, build_lanes
@@ -286,7 +287,7 @@ def _divide_lines(
     notes = [] if account.verdict == "invalid" else causes
     summary += causes if account.verdict == "invalid" else []
     for line in (*verbose.next_steps, *verbose.notes):
-        if line.label in ("system", "not shown", "to see it"):
+        if line.label in ("system", RISK, PROVOKE):
             summary.append(line)
         elif line.label not in ("reproduce", "operations", "guarantee", "situations"):
             notes.append(line)

@@ -14,7 +14,6 @@ from markupsafe import Markup
 
 from ..harness.api.errors import UserError
 from ..harness.api.text.formatting import format_count
-from ..harness.campaign.decision import OUTCOMES
 from ..harness.files.atomic_write import write_atomically
 from ..harness.run.stored.store import SPEC
 from .account.model import Account, Table
@@ -76,14 +75,14 @@ def read_index(root: Path) -> list[IndexRow]:
 
 
 def build_index_account(root: Path, rows: Sequence[IndexRow], page: Path) -> Account:
-    """Return the counts of the outcomes, the latest runs, and where to read on."""
-    counts = Counter(row.summary.outcome for row in rows)
-    order = [*OUTCOMES.values(), NO_VERDICT]
-    totals = ", ".join(f"{counts[outcome]} {outcome}" for outcome in order if counts[outcome])
+    """Return the counts of the verdicts, the latest runs, and where to read on."""
+    counts = Counter(row.summary.verdict for row in rows)
+    order = ("invalid", "failed", "unknown", "valid", NO_VERDICT)
+    totals = ", ".join(f"{count} {verdict}" for verdict in order if (count := counts[verdict]))
 
     listed = [_format_row(row) for row in rows[:MAX_LISTED]]
     older = len(rows) - len(listed)
-    table = Table(("", "run", "result"), listed, footnote=f"The page has {older:,} more." * bool(older))
+    table = Table(("run", "result"), listed, footnote=f"The page has {older:,} more." * bool(older))
 
     failed = next((row for row in rows if row.summary.outcome == "failed"), None)
     lines = [Line("report", str(page), is_command=True)]
@@ -94,10 +93,12 @@ def build_index_account(root: Path, rows: Sequence[IndexRow], page: Path) -> Acc
     return Account(verdict="", headline=headline, scope="", tables=(table,), next_steps=tuple(lines))
 
 
-def _format_row(row: IndexRow) -> tuple[str, str, str]:
+def _format_row(row: IndexRow) -> tuple[str, str]:
     run = row.summary
-    result = "; ".join(run.problems) if run.outcome == NO_VERDICT else run.headline
-    return run.outcome, row.name, result.removeprefix(f"{run.outcome}: ")
+    seed = run.sections["Options"].get("seed")
+    choices = ", ".join([f"seed {seed}", *run.chosen] if seed else run.chosen)
+    problems = f": {'; '.join(run.problems)}" if run.outcome == NO_VERDICT else ""
+    return f"{row.name}\n  {choices}".rstrip(), run.headline + problems
 
 
 def write_html_index_of_runs(root: Path, rows: Sequence[IndexRow] = ()) -> Path:

@@ -42,6 +42,11 @@ class RunSummary(msgspec.Struct, frozen=True):
     extents: dict[str, str] = {}
     """How much each violation affected, by its name, as in `31 of 412 acknowledged records`."""
 
+    @property
+    def verdict(self) -> str:
+        """The first word of `headline`: `invalid` for a violation, and `failed` for a broken limit."""
+        return self.headline.partition(":")[0]
+
 
 class Difference(msgspec.Struct, frozen=True):
     """A value that differs between two runs. `first` or `second` is None if that run has no such value."""

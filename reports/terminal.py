@@ -22,7 +22,8 @@ from .advice import LABEL_WIDTH, Line, format_heading, list_lines, replace_contr
 from .checklist import ChecklistRow, build_checklist_rows
 from .findings import split_summary
 
-COLOURS = {"valid": "\x1b[32m", "invalid": "\x1b[31m", "failed": "\x1b[31m", "unknown": "\x1b[33m"}
+GREEN, RED, YELLOW = "\x1b[32m", "\x1b[31m", "\x1b[33m"
+COLOURS = {"valid": GREEN, "passed": GREEN, "invalid": RED, "failed": RED, "unknown": YELLOW}
 RESET = "\x1b[0m"
 WIDTH = 100
 MIN_WIDTH = 80

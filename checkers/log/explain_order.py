@@ -129,7 +129,7 @@ def _duplicate_append_step(
         RankedEntry(
             TimelineEntry(
                 until,
-                f"{text} (after {format_seconds(after)})",
+                f"{text} (at some point since {format_seconds(after)})",
                 op=known_by,
                 node=leader.node,
                 label=f"appends {format_value(finding.value)} again, at offset {offset}",

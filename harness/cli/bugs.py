@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import textwrap
-
 import click
 import msgspec
 
+from ...reports.account.model import Table
+from ...reports.advice import Line
 from ...reports.junit import Case
+from ...reports.terminal import format_answer, format_lines
 from ..api import registry
 from ..api.bugs.catalogue import Entry
 from ..api.errors import UserError
@@ -31,6 +32,7 @@ from .series_options import NO_OPTIONS, SeriesOptions, with_series_options
 from .unused_options import warn_about_ineffective_flags
 
 COLOURS = {"caught": "green", "missed": "yellow", "misnamed": "red"}
+KINDS = {"mutant": "bug that --bug adds to the model", "configuration": "misconfiguration"}
 DEFAULT_SYSTEM = Spec().system
 MILESTONES = (1, 5, 20, 100, 500)
 """The seed counts at which the summary reports how many bugs random faults had exposed."""
@@ -172,11 +174,7 @@ def command(
         for entry in entries:
             _print_catalogue_entry(system, entry)
     else:
-        width = max(len(entry.name) for entry in entries)
-        for entry in entries:
-            click.echo(f"  {entry.name:<{width}}  {entry.kind[:6]:<6}  {entry.mechanism}")
-        bugs = sum(entry.kind != "configuration" for entry in entries)
-        click.echo(f"{bugs} bugs and {len(entries) - bugs} misconfigurations of system '{system}'", err=True)
+        click.echo(_format_catalogue(system, entries))
     return VALID
 
 
@@ -207,6 +205,16 @@ def _load_catalogue_entries(system: str, names: tuple[str, ...]) -> tuple[Entry,
     return tuple(by_name[name] for name in names) if names else every
 
 
+def _format_catalogue(system: str, entries: tuple[Entry, ...]) -> str:
+    bugs, others = ([(each.name, each.mechanism) for each in entries if each.kind == kind] for kind in KINDS)
+    return format_answer(
+        f"chaos knows {len(bugs)} bugs and {len(others)} misconfigurations of system '{system}'",
+        Table((KINDS["configuration"], "what goes wrong"), others),
+        Table((KINDS["mutant"], "what goes wrong"), bugs),
+        [Line("next", "chaos bugs NAME gives the source of an entry, and a test that exposes it")],
+    )
+
+
 def _print_catalogue_entry(system: str, entry: Entry) -> None:
     from ..api.bugs.catalogue import make_run_spec_with_random_faults
 
@@ -214,7 +222,7 @@ def _print_catalogue_entry(system: str, entry: Entry) -> None:
     rows = {
         "mechanism": entry.mechanism,
         "source": entry.source,
-        "kind": f"{entry.kind}, priority {entry.priority}",
+        "kind": f"{KINDS[entry.kind]}, priority {entry.priority}",
         "anomaly": " or ".join(entry.expect),
         "exposed by": reproduce(mark_random_settings(make_run_spec_with_random_faults(entry, system, 0))),
         "fix": entry.remedy,
@@ -222,12 +230,8 @@ def _print_catalogue_entry(system: str, entry: Entry) -> None:
         if entry.directed is None
         else "has a hand-written fault schedule, which --verify runs",
     }
-    for title, text in rows.items():
-        if text:
-            lines = textwrap.wrap(text, 96)
-            click.echo(f"  {title:<11} {lines[0]}")
-            for line in lines[1:]:
-                click.echo(f"  {'':<11} {line}")
+    lines = (Line(label, text, is_command=label == "exposed by") for label, text in rows.items() if text)
+    click.echo("\n".join(format_lines(lines)))
 
 
 def _verify_that_bugs_are_detected(

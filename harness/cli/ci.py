@@ -14,15 +14,16 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from ...reports.account.suite import Closing, build_suite_account, build_test_account
-from ...reports.ci_text import SuiteTable, format_ending
+from ...reports.account.suite import Closing, build_suite_account
+from ...reports.advice import Line, replace_control_characters
+from ...reports.ci_text import format_suite
 from ...reports.hooks import try_write_report
 from ...reports.retention import delete_or_report
 from ..api.errors import UserError
 from ..api.text.formatting import format_count
 from ..campaign.ci import corpus, run, suite
 from ..campaign.ci.entries import Session, TableEntry, load_entries, run_entries
-from ..campaign.ci.results import FAILED, PASSED, UNKNOWN, SuiteTestResult
+from ..campaign.ci.results import SuiteTestResult
 from ..campaign.decision import EXIT_CODES
 from ..campaign.engine import Engine
 from ..campaign.exit_codes import INTERRUPTED
@@ -37,13 +38,12 @@ from .ci_programs import ProgramSearch
 from .ci_recording import record_failures
 from .ci_tests import SeedTests, SimulatedSearch
 from .help_sections import SectionedCommand
-from .output import describe_models
+from .output import describe_models, has_colour
 from .output_files import prepare_output_files
 from .progress import Progress
 from .series_options import SeriesOptions, report_start_errors, with_series_options
 
 TABLES: tuple[type[TableEntry], ...] = (AuditTest, ProjectTest, ProgramSearch)
-COLOURS = {PASSED: "green", FAILED: "red", UNKNOWN: "yellow"}
 
 
 @click.command(
@@ -110,6 +110,7 @@ def command(
     engine = series.create_engine(pool, root=root, after=delete_or_report, start_errors=[])
     session = Session(engine, root, jobs, as_json)
     answers: list[SuiteTestResult] = []
+    notes: list[Line] = []
     with Progress(quiet=as_json, budget_s=series.budget_s) as progress:
         seeded = SeedTests(asked, [test for test in tests if test.explore is None], recorded, pool, progress)
         searches = [
@@ -120,19 +121,15 @@ def command(
             if test.explore is not None
         ]
         entries = [seeded, *searches, *tables]
-        table = SuiteTable(
-            (name for entry in entries for name in entry.list_names()),
-            has_limits=any(test.parse_limits() for test in tests),
-        )
+        total = sum(len(entry.list_names()) for entry in entries)
         try:
             for result in run_entries(entries, session):
                 answers.append(result)
-                if not as_json:
-                    progress.clear()
-                    _print_rows(table, result, is_first=len(answers) == 1)
+                name = replace_control_characters(result.name)
+                progress.log_step(f"test {len(answers)} of {total}, '{name}': {result.outcome}")
                 _name_test_in_reports(result, engine)
             if record and not engine.interrupted:
-                record_failures(folder, engine.budget, jobs, tests, answers, progress, as_json)
+                notes += record_failures(folder, engine.budget, jobs, tests, answers, progress)
         except KeyboardInterrupt:
             engine.interrupted = True
         except UserError as error:
@@ -151,7 +148,7 @@ def command(
     if as_json:
         click.echo(msgspec.json.encode({"tests": answers, "known_bugs": asked.known_bugs}).decode())
     else:
-        click.echo(format_ending(build_suite_account(encoded, seconds, closing)))
+        click.echo(format_suite(build_suite_account(encoded, seconds, closing), notes, colour=has_colour()))
     if session.errors:
         raise session.errors[0]
     code = EXIT_CODES[merge_verdicts(answer.verdict for answer in answers)]
@@ -172,12 +169,6 @@ def _apply_suite_defaults(series: SeriesOptions, asked: suite.Suite, path: Path)
         junit=series.junit or (path.parent / asked.junit if asked.junit else None),
         out=series.out if has_out else path.parent / asked.out,
     )
-
-
-def _print_rows(table: SuiteTable, answer: SuiteTestResult, *, is_first: bool) -> None:
-    first, *others = table.format_rows(build_test_account(msgspec.to_builtins(answer)))
-    first = first.replace(answer.outcome, click.style(answer.outcome, fg=COLOURS[answer.outcome]), 1)
-    click.echo("\n".join([*([table.format_header()] if is_first else []), first, *others]))
 
 
 def _name_test_in_reports(answer: SuiteTestResult, engine: Engine) -> None:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import click
 import msgspec
 
+from ...reports.advice import Line
 from ..api import registry
 from ..api.probes import pin_schedule
 from ..api.spec import Spec, drop_requirements
@@ -33,8 +35,7 @@ def record_failures(
     tests: tuple[suite.SuiteTest, ...],
     answers: list[SuiteTestResult],
     progress: Progress,
-    as_json: bool,
-) -> None:
+) -> Iterator[Line]:
     by_name = {test.name: test for test in tests}
     for answer in answers:
         test = by_name.get(answer.name)
@@ -76,9 +77,7 @@ def record_failures(
             build=hash_build(),
         )
         path = corpus.write_corpus_entry(folder, entry)
-        progress.clear()
-        if not as_json:
-            click.echo(f"recorded {path}: {shrunk.final_size}")
+        yield Line("recorded", f"{path}: {shrunk.final_size}")
 
 
 def _read_spec_of_stored_run(finished: RunLine) -> Spec:

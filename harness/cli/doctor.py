@@ -132,7 +132,9 @@ def _format_machine(
     backends: Mapping[str, Checks], optional: Mapping[str, Checks], usable: Sequence[str], *, verbose: bool
 ) -> str:
     """Return a row for each missing requirement. `verbose` adds their fixes, and those that are met."""
-    parts = {f"backend {name}": checks for name, checks in backends.items()}
+    # The backend of `chaos compose` is no value of --on in other commands.
+    commands = {compose_settings.NAME: "chaos compose"}
+    parts = {commands.get(name, f"--on {name}"): checks for name, checks in backends.items()}
     parts |= {f"{name} ({OPTIONAL[name]})": checks for name, checks in optional.items()}
     rows = [
         ("ok" if met else "missing", part, f"{what}: {fix}" if verbose and fix and not met else what)
@@ -140,6 +142,8 @@ def _format_machine(
         for what, met, fix in checks
         if verbose or not met
     ]
+    headings = ("optional, and not set up", "what is missing")
+    table = Table((), rows) if verbose else Table(headings, [row[1:] for row in rows])
 
     lines = [Line("note", registry.get_backend(name).describe_leftovers() or "") for name in usable]
     if optional and not verbose:
@@ -156,9 +160,9 @@ def _format_machine(
         where = "" if "sim" in usable else f" --on {usable[0]}"
         command = "chaos compose --help" if usable == [compose_settings.NAME] else f"{MAIN_JOB}{where}"
         lines.append(Line("next", command, is_command=True))
-    headline = f"ready: {', '.join(usable) or 'none'}"
-    scope = "the backends that can run a cluster on this machine" if len(usable) > 1 else ""
-    return format_answer(headline, Table((), rows), [line for line in lines if line.text], scope=scope)
+    headline = f"ready: {', '.join(commands.get(name, name) for name in usable) or 'none'}"
+    scope = "where nodes can run on this machine" if len(usable) > 1 else ""
+    return format_answer(headline, table, [line for line in lines if line.text], scope=scope)
 
 
 def _run_system_adapter_self_test(

@@ -175,14 +175,10 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     """Return the line that answers whether the search found an anomaly."""
     is_branching = exploration.strategy == "branch"
     count = exploration.checked if is_branching else exploration.runs
-    scope = (
-        format_count(count, "checked branch", "checked branches")
-        if is_branching
-        else format_count(count, "run")
-    )
+    scope = format_count(count, "fault schedule" if is_branching else "run")
     if states := exploration.crash_states:
         scope = describe_scope(states) + (f" and {scope}" if exploration.strategy != "states" else "")
-    scope += f" ({exploration.seconds:.0f} s{' since it was resumed' * exploration.is_resumed})"
+    scope += f" ({exploration.seconds:.0f} s of real time{' since it was resumed' * exploration.is_resumed})"
     by_run: dict[str | None, list[str]] = {}
     for finding, folder in exploration.found:
         by_run.setdefault(folder, []).append(finding.name)
@@ -214,7 +210,7 @@ def format_verdict(exploration: Exploration, failed_starts: int = 0) -> str:
     if exploration.missed:
         return f"unknown: {result}, but the search never reached {', '.join(exploration.missed)}"
     if exploration.unconfirmed:
-        return f"unknown: {result}, except in branches whose anomaly did not recur"
+        return f"unknown: {result}, except in schedules whose anomaly did not recur"
     return f"unknown: {result}, " + ("but all were inconclusive" if count else "so increase the budget")
 
 
@@ -271,7 +267,7 @@ def _list_details(exploration: Exploration, number: int) -> Details:
         lines += _split_labels(format_blame(msgspec.to_builtins(alike[0])))
     if stored is not None:
         lines += _list_stall_evidence(finding, stored.result)
-    lines += [("kept", path)]
+    lines += [("directory", path)]
     if finding.signature != NO_FAILOVER:  # Its run is valid, so there is nothing to shrink.
         lines += [("next", f"chaos {command} {shlex.quote(path)}")]
     if stored is not None and stored.result.confirm:

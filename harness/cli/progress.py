@@ -98,6 +98,12 @@ class Progress:
             self._stream.write(_CLEAR + text[: width - 1])
             self._stream.flush()
 
+    def log_step(self, text: str) -> None:
+        """Show that a step has ended. A log keeps the line, in case the job is killed before its result."""
+        self.draw_progress_line(text)
+        if self._needs_heartbeat:
+            print(f"chaos: {text}", file=self._stream, flush=True)
+
     def close(self) -> None:
         if self._watcher is not None:
             self._watcher.close()

@@ -29,7 +29,7 @@ from .crash_states import list_state_lines
 from .output import describe_models
 from .survey_findings import Described
 
-COMMANDS = ("repeat", "kept", "files", "next", "then")
+COMMANDS = ("repeat", "directory", "files", "next", "then")
 """The labels of the details that a user copies, which are never wrapped."""
 STEPS = ("next", "then")
 
@@ -63,7 +63,7 @@ def format_summary(
     foot += [Line("report", shorten_path(search.page), is_command=True)] if search.page else []
 
     last = textwrap.shorten(verdict, get_width(), placeholder=" …", break_on_hyphens=False)
-    table = _format_short_runs(search) if search.survey else _build_fault_table(search)
+    table = _format_short_runs(search) if search.survey else None
     reasons = _explain_end(search)
     return format_answer(verdict, table, *blocks, [*foot, *steps], [last], reasons=reasons, colour=colour)
 
@@ -83,12 +83,6 @@ def _format_short_runs(search: Exploration) -> list[str]:
         table[0][0] = "fault"
     legend = (line for meaning in list_legend(search.short_runs) for line in wrap("  ", meaning, "    "))
     return [*format_table(Table(table[0], table[1:])), *legend]
-
-
-def _build_fault_table(search: Exploration) -> Table | None:
-    scope = search.merge_scopes()
-    rows = [(name, f"{count:,}") for name, count in scope.faults.items() if count] if scope else []
-    return Table(("fault", "runs with it"), rows, right=[1]) if rows else None
 
 
 def _explain_end(search: Exploration) -> Iterator[Line]:
@@ -137,7 +131,10 @@ def _list_limits(search: Exploration, spec: Spec, *, verbose: bool) -> Iterator[
         yield Line("not tried", "the deeper search, with its sequences of faults")
     if search.crash_states:
         yield from list_state_lines(search.crash_states, verbose=verbose)
-    if (scope := search.merge_scopes()) and (faults := scope.list_faults(is_tried=False)):
+    scope = search.merge_scopes()
+    if scope and not search.survey and (tried := {name: runs for name, runs in scope.faults.items() if runs}):
+        yield Line("tried", f"faults: {_format_counts(tried, 'run') if verbose else ', '.join(tried)}")
+    if scope and (faults := scope.list_faults(is_tried=False)):
         yield Line("not tried", f"faults: {', '.join(faults)}")
     for name, reason in search.untried_patterns.items():
         yield Line("note", f"pattern {name} was not tried: {reason}")
@@ -149,11 +146,11 @@ def _list_limits(search: Exploration, spec: Spec, *, verbose: bool) -> Iterator[
     if search.unconfirmed:
         yield Line(
             "unknown",
-            f"{format_count(search.unconfirmed, 'branch', 'branches')} had an anomaly that did not recur in "
+            f"{format_count(search.unconfirmed, 'schedule')} had an anomaly that did not recur in "
             "an ordinary run: check the test with `chaos test --verify-determinism`",
         )
     if search.unlisted:
-        yield Line("not kept", f"after {MAX_CAUSES} other causes: {_format_counts(search.unlisted)}")
+        yield Line("not stored", f"after {MAX_CAUSES} other causes: {_format_counts(search.unlisted)}")
 
 
 def _list_statistics(search: Exploration, spec: Spec) -> Iterator[Line]:
@@ -187,8 +184,8 @@ def _list_statistics(search: Exploration, spec: Spec) -> Iterator[Line]:
         yield Line("unreached", describe_how_to_reach(name, system, spec.workload, spec.nemesis))
 
 
-def _format_counts(counts: Mapping[str, int]) -> str:
-    return ", ".join(f"{name} ({format_count(count, 'time')})" for name, count in counts.items())
+def _format_counts(counts: Mapping[str, int], unit: str = "time") -> str:
+    return ", ".join(f"{name} ({format_count(count, unit)})" for name, count in counts.items())
 
 
 def load_reduced_run(folder: Path) -> Outcome | None:

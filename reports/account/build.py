@@ -30,7 +30,7 @@ from ..findings import (
     list_deciding_checkers,
     load_optional_plugin,
 )
-from ..hazards import read_hazards
+from ..hazards import list_hazard_lines, read_hazards
 from ..impact import list_time_caveats, read_impact
 from ..remedies import find_advice_for_unknown_verdict
 from ..stalls import list_stall_evidence
@@ -255,9 +255,7 @@ def _list_details(result: Stored) -> Iterator[Line]:
 
 def _list_caveats(result: Stored, spec: Stored, verbose: bool) -> Iterator[Line]:
     yield Line("system", _describe_system(result, spec))
-    for hazard in read_hazards(result):
-        yield Line("not shown", f"{hazard.describe()}; it did not happen in this run")
-        yield Line("to see it", hazard.command, is_command=True)
+    yield from list_hazard_lines(read_hazards(result), "this run")
 
     signatures = describe_signatures(result)
     if len(signatures) > MAX_SIGNATURES and not verbose:

@@ -15,7 +15,12 @@ from .model import Account, Table
 
 MAX_VALUE_LENGTH = 60
 """A longer value, such as a schedule, is cut unless the account is verbose."""
-_OUTCOMES = {"passed": "passed", "failed": "failed", "unknown": "was inconclusive"}
+_VERDICTS = {
+    "valid": "was valid",
+    "invalid": "was invalid",
+    "failed": "failed",
+    "unknown": "was inconclusive",
+}
 
 
 def build_comparison_account(
@@ -68,7 +73,7 @@ def _list_next_steps(runs: Sequence[RunSummary], directories: Sequence[str]) -> 
 
 
 def _describe_outcomes(runs: Sequence[RunSummary]) -> str:
-    first, second = (_OUTCOMES.get(run.outcome, "was not checked") for run in runs)
+    first, second = (_VERDICTS.get(run.verdict, "was not checked") for run in runs)
     if first == second:
         return f"both runs {first.replace('was', 'were')}"
     return f"the first run {first}, and the second {second}"

@@ -6,6 +6,7 @@ Each run is a `FailedRun` as `chaos ci --json` prints it. Its directory has the 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 
 import msgspec
@@ -20,7 +21,7 @@ from ..advice import Line
 from ..checklist import build_checklist_rows
 from ..impact import read_impact
 from .build import build_account, list_violations
-from .failure import Stored, build_failure, describe_extent, group_by_name
+from .failure import Stored, build_failure, describe_extent, explain_other_causes, group_by_name
 from .limits import LimitRow, describe_reading
 from .model import FailedSeed, Table
 
@@ -57,8 +58,7 @@ def _describe_result(failed: Stored, *, is_row: bool = False) -> str:
     A row omits the value of a broken limit, which stands above the table.
     """
     run, names = failed["run"], _list_unexpected(failed)
-    stored = read_stored_run(run.get("dir")) if names else None
-    groups = group_by_name(list_violations(stored[0])) if stored else {}
+    groups = group_by_name(_read_unexpected(failed))
     parts = [
         *(describe_extent(groups[name]) if name in groups else name for name in names),
         *(
@@ -76,8 +76,10 @@ def _describe_result(failed: Stored, *, is_row: bool = False) -> str:
     return f"{text} (with --episodes {run['episodes']})" if run.get("episodes") else text
 
 
-def explain_run(failed: Stored, *, verbose: bool = False) -> FailedSeed:
-    """Return the parts of a run's own account that explain why it did not pass."""
+def explain_run(failed: Stored, others: Sequence[Stored] = (), *, verbose: bool = False) -> FailedSeed:
+    """Return the parts of a run's own account that explain why it did not pass, and the further causes that
+    the `others` have.
+    """
     run, names = failed["run"], _list_unexpected(failed)
     result, spec = read_stored_run(run.get("dir")) or (_sketch_result(run), {})
     report = failed.get("report")
@@ -94,7 +96,8 @@ def explain_run(failed: Stored, *, verbose: bool = False) -> FailedSeed:
         violations.insert(0, anomaly)
     if violations:
         # The advice of all runs follows once, and the table has the other anomalies.
-        failure = replace(build_failure(result, violations, verbose=verbose), further=())
+        causes = explain_other_causes([*violations, *chain(*map(_read_unexpected, others))])
+        failure = replace(build_failure(result, violations, verbose=verbose), further=tuple(causes))
 
     own = [line for line in (*account.reasons, *account.notes) if line.label.strip() in _OWN_LABELS]
     repro = failed["repro"] or next(
@@ -111,7 +114,7 @@ def explain_run(failed: Stored, *, verbose: bool = False) -> FailedSeed:
     if report:
         lines.append(Line("report", report, is_command=True))
     elif (folder := run.get("dir")) and Path(folder).exists():
-        lines.append(Line("kept", shorten_path(folder), is_command=True))
+        lines.append(Line("directory", shorten_path(folder), is_command=True))
     return FailedSeed(
         heading=f"seed {run['seed']}: {_describe_result(failed)}",
         failure=failure,
@@ -142,6 +145,12 @@ def _list_unexpected(failed: Stored) -> Sequence[str]:
     # Results of releases before 0.13 do not tell the expected anomalies apart.
     names: Sequence[str] = failed.get("unexpected", [found["name"] for found in failed["run"]["anomalies"]])
     return names
+
+
+def _read_unexpected(failed: Stored) -> list[Stored]:
+    names = _list_unexpected(failed)
+    stored = read_stored_run(failed["run"].get("dir")) if names else None
+    return [anomaly for anomaly in list_violations(stored[0]) if anomaly["name"] in names] if stored else []
 
 
 def _list_limits(failed: Stored) -> list[LimitRow]:

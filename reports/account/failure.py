@@ -88,7 +88,7 @@ def build_failure(result: Stored, violations: Anomalies, *, verbose: bool = Fals
     if needs := describe_needed_faults(result):
         further.append(Line("needs", "; ".join(needs)))
     if others := _describe_others(groups, verbose):
-        further.append(Line("also found", others))
+        further += [Line("also found", others), *explain_other_causes(violations)]
     return Failure(
         name=name,
         meaning=meaning,
@@ -105,6 +105,16 @@ def explain_cause(anomaly: Stored) -> list[Line]:
     """Return the lines `cause` and `fix` of an anomaly, as far as they are known."""
     lines = [Line("cause", describe_cause(anomaly)), Line("fix", describe_fix(anomaly))]
     return [line for line in lines if line.text] if has_known_cause(anomaly) else []
+
+
+def explain_other_causes(violations: Anomalies) -> Iterator[Line]:
+    """Yield the settings that permit the other violations, unless the cause of the first says the same."""
+    names: dict[str, Any] = {}
+    for place, anomaly in enumerate(violations):
+        if anomaly.get("permitted_by") or not place:
+            names.setdefault(describe_cause(anomaly), anomaly.get("name"))
+    first = violations[0].get("name")
+    yield from (Line("why", f"{name}: {cause}") for cause, name in names.items() if name != first)
 
 
 def list_steps(anomaly: Stored, *, verbose: bool = False) -> list[Step]:

@@ -28,6 +28,7 @@ from ...harness.faults.failovers import Failovers
 from ...harness.run.checking.tested import Tested, sum_fault_counts_of_runs
 from ..advice import Line
 from ..checklist import describe_omitted_scenarios, list_checklist_totals
+from ..hazards import list_hazard_lines
 from ..impact import describe_worst, list_time_caveats
 from ..tested import describe_faults_reads_and_load
 from .build import build_account
@@ -64,7 +65,7 @@ def build_series_account(
 
     failures = msgspec.to_builtins(list_failed_runs(runs, decision))
     table = build_seed_table(failures, sum(own.outcome != "passed" for own in decisions))
-    first = explain_run(failures[0], verbose=verbose) if failures else None
+    first = explain_run(failures[0], failures[1:], verbose=verbose) if failures else None
     costliest = max(runs, key=_rank_cost, default=None)
     sample = _read_account(costliest, verbose)
 
@@ -79,9 +80,8 @@ def build_series_account(
         *(_list_statistics(runs, tally) if verbose else ()),
         *([line for line in sample.notes if line.label == "system"] if sample else ()),
         *(Line("system", model) for model in models if not sample),
+        *list_hazard_lines(summary.not_shown or ()),
     ]
-    for hazard in summary.not_shown or ():
-        notes += [Line("not shown", hazard.describe()), Line("to see it", hazard.command, is_command=True)]
 
     commands = [line for line in first.lines if line.is_command] if first else []
     return Account(

@@ -20,7 +20,7 @@ from ...harness.campaign.decision import OUTCOMES, describe_counts
 from ...harness.campaign.limits import Reading
 from ...harness.run.checking.advice import AdviceEntry
 from ..advice import Line
-from ..hazards import read_hazards
+from ..hazards import list_hazard_lines, read_hazards
 from .failed_runs import build_seed_table, explain_run, list_new_failures
 from .failure import Stored
 from .limits import describe_reading
@@ -136,8 +136,9 @@ def build_test_account(result: Stored) -> TestAccount:
     table = (
         build_seed_table(failures, result["failed_runs"]) if "failed_runs" in result and runs > 1 else None
     )
-    seeds = [*map(explain_run, list_new_failures(failures))]
-    seeds[1:] = map(_omit_steps, seeds[1:])
+    new = list(list_new_failures(failures))
+    seeds = [explain_run(first, new[1:]) for first in new[:1]]
+    seeds += (_omit_steps(explain_run(failed)) for failed in new[1:])
     return TestAccount(
         name=result["name"],
         outcome=outcome,
@@ -176,7 +177,9 @@ def _count_unexpected(result: Stored) -> str:
 
 def _omit_steps(seed: FailedSeed) -> FailedSeed:
     """Keep only the example of a run's failure, because its report has the rest."""
-    failure = seed.failure and replace(seed.failure, meaning="", steps=(), explanation=(), price=None)
+    failure = seed.failure and replace(
+        seed.failure, meaning="", steps=(), explanation=(), price=None, further=()
+    )
     return replace(seed, failure=failure)
 
 
@@ -203,12 +206,7 @@ def _label_details(result: Stored) -> Iterator[Line]:
 def _merge_notes(tests: Sequence[TestAccount]) -> Iterator[Line]:
     owners: dict[Line, list[str]] = {}
     for test in tests:
-        notes = [] if test.has_section else list(test.notes)
-        for hazard in test.hazards:
-            notes += [
-                Line("not shown", hazard.describe()),
-                Line("to see it", hazard.command, is_command=True),
-            ]
+        notes = [*(() if test.has_section else test.notes), *list_hazard_lines(test.hazards)]
         for note in dict.fromkeys(note for note in notes if note.text):
             owners.setdefault(note, []).append(test.name)
     for note, names in owners.items():

@@ -233,7 +233,11 @@ def test_refetched_record_is_reported_only_if_certain(led_by: str, told: bool) -
     run.send(300, 310, 5, "5:0", 3)
     run.final_read(5_000, ["3:0", "4:0", "3:0", "5:0"])
     story = [(m.time // MS, m.node, m.text) for m in found(run, "duplicate").story]
-    again = (310, "b1", "b1, leader of epoch 0, appends `3:0` again, at offset 2 (after 0.200 s)")
+    again = (
+        310,
+        "b1",
+        "b1, leader of epoch 0, appends `3:0` again, at offset 2 (at some point since 0.200 s)",
+    )
     assert (again in story) is told
     assert any("` again, at offset" in text for _, _, text in story) is told
 

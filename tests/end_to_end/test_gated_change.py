@@ -50,8 +50,8 @@ def gate(repository: Path, settings: str) -> tuple[int, str]:
 def test_a_change_that_loses_data_does_not_pass_and_its_mending_does(tmp_path: Path) -> None:
     code, told = gate(tmp_path, CHEAP)
     assert code == 1, told
-    assert re.search(r"failed   orders survive crashes +\d+  lost-write", told), told
-    assert re.search(r"passed   exactly once, even so +1  no anomaly\n", told), told
+    assert re.search(r"failed  orders survive crashes +\d+  lost-write", told), told
+    assert re.search(r"passed  exactly once, even so +1  no anomaly\n", told), told
     junit = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
     assert (junit.tests, junit.failures, junit.errors) == (2, 1, 0)
     [story] = [case.result[0].text for suite in junit for case in suite if case.result]

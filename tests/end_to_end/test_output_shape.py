@@ -16,6 +16,15 @@ ROOT = Path(__file__).parents[2]
 SMALL = "--system quorum --workload write-once --nemesis power-all --time-limit 8 --rate 10"
 LOSING = f"{SMALL} --set commitlog.sync=periodic"
 WEAK_STORE = "--system quorum --set W=1 --set conflict=lww"
+SUITE = """
+[[tests]]
+name = "power is lost"
+system = "quorum"
+workload = "write-once"
+nemesis = "power-all"
+time-limit = 8
+rate = 10
+"""
 LABELLED = re.compile(r"  (\S.{9}) \S")
 NEXT_STEPS = {"next", "report", "reproduce", "confirm"}
 COMMANDS = {
@@ -24,12 +33,16 @@ COMMANDS = {
     f"test {SMALL} --seeds 2 --jobs 1": "valid: ",
     f"test {LOSING} --seeds 2 --jobs 1": "invalid: ",
     "runs bad": "1 run, ",
-    "compare good/latest bad/latest": "the first run passed, ",
+    "compare good/latest bad/latest": "the first run was valid, ",
     "shrink bad/latest --runs 6 --jobs 1": "lost-write: ",
     f"explore {SMALL} --strategy mutate --runs 1 --jobs 1": "valid: ",
     f"explore {LOSING} --strategy mutate --runs 1 --jobs 1": "invalid: ",
     f"audit {WEAK_STORE} --only lost-disk --seeds 1 --no-fixes --jobs 1": "invalid: ",
     "audit change/shorter/* --against change/main": "failed: ",
+    "ci good.toml --jobs 1": "passed: ",
+    "ci bad.toml --jobs 1": "failed: ",
+    f"study {SMALL} --vary commitlog.sync=batch,periodic --seeds 1 --jobs 1": "commitlog.sync=",
+    "bugs": "chaos knows ",
     "list": "chaos has ",
     "doctor --on local": "ready: local",
 }
@@ -50,6 +63,8 @@ def run(command, directory):
 def directory(tmp_path_factory):
     path = tmp_path_factory.mktemp("shape")
     shutil.copytree(ROOT / "docs/examples", path, dirs_exist_ok=True)
+    (path / "good.toml").write_text(SUITE)
+    (path / "bad.toml").write_text(SUITE + 'seeds = 2\nsettings = { "commitlog.sync" = "periodic" }')
     run(f"test {SMALL} --out good", path)
     run(f"test {LOSING} --out bad", path)
     return path

@@ -1,6 +1,7 @@
 """`chaos runs` and `chaos compare`."""
 
 import json
+import re
 import shutil
 from pathlib import Path
 
@@ -36,7 +37,8 @@ def write_runs(root):
 def test_the_index_lists_each_run_once_and_keeps_text_as_text(tmp_path):
     result = invoke("runs", write_runs(tmp_path))
     assert result.exit_code == 0 and result.output.endswith(f" {tmp_path / 'runs.html'}\n")
-    assert result.output.startswith("4 runs, the latest first: 2 failed, 1 passed, 1 not checked\n")
+    assert result.output.startswith("4 runs, the latest first: 2 invalid, 1 valid, 1 not checked\n")
+    assert re.search(r"2-lossy +invalid: .*\n +seed \d+, .*acks=1", result.output), result.output
     page = (tmp_path / "runs.html").read_text()
     assert page.count("<tr data-name=") == 4
     assert 'href="./1%20old%23/report.html"' in page
@@ -80,7 +82,7 @@ def test_compare_shows_only_what_differs(tmp_path):
     assert {name for section, name in differences if section == "Settings"} == {"acks", "sink.url"}
     assert "hunter2" not in result.output
     assert (
-        "the first run failed, and the second passed"
+        "the first run was invalid, and the second was valid"
         in invoke("compare", tmp_path / "2-lossy", tmp_path / "sub/3-safe").output
     )
     assert (

@@ -21,12 +21,12 @@ from chaos_harness.harness.faults.failovers import Failovers
 from chaos_harness.harness.run.checking import tested
 from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.reports import ci
-from chaos_harness.reports.account.suite import Closing, build_suite_account, build_test_account
-from chaos_harness.reports.ci_text import SuiteTable, format_ending
+from chaos_harness.reports.account.suite import Closing, build_suite_account
+from chaos_harness.reports.ci_text import format_suite
 from tests.seeds import examples
 
 STORED_RUNS = sorted(path.parent for path in (Path(__file__).parents[1] / "released").rglob("result.json"))
-COMMAND = re.compile(r" +(reproduce|report|kept|to see it|run|check|signature|next|confirm) ")
+COMMAND = re.compile(r" +(reproduce|report|directory|provoke it|run|check|signature|next|confirm) ")
 
 
 class Replayer:
@@ -51,11 +51,8 @@ def print_suite(*results, closing=ci.NO_CLOSING):
     """Return the lines of the table, and those that follow it."""
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv("CHAOS_WIDTH", raising=False)
-        table = SuiteTable((result["name"] for result in results), has_limits=True)
-        rows = [line for result in results for line in table.format_rows(build_test_account(result))]
-        return [table.format_header(), *rows], format_ending(build_suite_account(results, 7, closing)).split(
-            "\n"
-        )
+        _, table, ending = format_suite(build_suite_account(results, 7, closing)).split("\n\n", 2)
+    return table.split("\n"), ending.split("\n")
 
 
 def measure(seed=0, low=0.0, high=0.0, lost=0, faults=(), **fields):
@@ -87,6 +84,7 @@ def draw_test(draw):
 @given(st.lists(draw_test(), min_size=1, max_size=3))
 def test_the_figures_are_stored_and_the_worst_are_printed(tests):
     table, ending = print_suite(*(result for *_, result in tests))
+    tests = sorted(tests, key=lambda test: ["failed", "unknown", "passed"].index(test[2]["outcome"]))
     assert [line for line in table + ending if len(line) > 100 and not COMMAND.match(line)] == []
 
     rows = re.findall(
@@ -135,10 +133,17 @@ def test_a_broken_limit_names_its_fault_and_no_expectation():
     )
     table, ending = print_suite(decide([measure(lost=63, faults=(first, second))], max_loss=20))
     assert table[1].split() == ["failed", "test", "1", "63", "writes", "lost", "20", "per", "fault"]
-    assert "one fault lost 63 writes" in ending[2]
-    assert ending[3].split() == ["fault", "at", "30.0", "s:", "b2", "cut", "off"]
-    assert "--max-loss 20" in ending[4]
+    assert "one fault lost 63 writes" in ending[1]
+    assert ending[2].split() == ["fault", "at", "30.0", "s:", "b2", "cut", "off"]
+    assert "--max-loss 20" in ending[3]
     assert "expected" not in "".join(table + ending)
+
+
+def test_the_answer_comes_first_and_the_result_of_a_seed_is_printed_once():
+    results = [decide([measure()], "calm"), decide([measure(0, lost=1), measure(1, lost=1)], "lossy")]
+    text = format_suite(build_suite_account(results, 7, Closing()))
+    assert text.startswith("failed: 1 of 2 tests failed\n")
+    assert "Seed 0 is explained below." in text and "seed 0:" not in text
 
 
 def test_failures_come_first_and_remarks_are_kept(tmp_path):

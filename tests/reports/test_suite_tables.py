@@ -7,7 +7,7 @@ import msgspec
 from chaos_harness.harness.campaign.ci.results import TextTable, make_untested
 from chaos_harness.reports import ci
 from chaos_harness.reports.account.suite import Closing, build_suite_account
-from chaos_harness.reports.ci_text import format_ending
+from chaos_harness.reports.ci_text import format_suite
 
 NAME = "<b>a|b</b> [x](y)\n::error::z"
 RESULT = msgspec.structs.replace(
@@ -19,7 +19,7 @@ ANSWERS = msgspec.to_builtins([RESULT])
 
 
 def test_terminal_has_the_tables_and_no_command_for_a_runner():
-    text = format_ending(build_suite_account(ANSWERS, 1, Closing()))
+    text = format_suite(build_suite_account(ANSWERS, 1, Closing()))
     assert "  worse  nothing lost" in text and "  not tested <b>" in text
     assert not any(line.lstrip().startswith("::") for line in text.splitlines())
 

@@ -62,6 +62,19 @@ def test_valid_says_if_no_checker_could_have_failed() -> None:
     assert format_run_summary(result, {}, None).startswith("valid: no checker ran that can find a violation")
 
 
+def test_a_further_anomaly_has_its_cause_if_that_of_the_first_does_not_explain_it() -> None:
+    acks = {"setting": "acks", "value": "1", "safe": "all"}
+    found = [
+        anomaly("lost-write", "42 is gone", blame="configuration", permitted_by=acks),
+        anomaly("inconsistent-offsets", "two at 7", blame="configuration", permitted_by=acks),
+        anomaly("duplicate", "x twice", blame="configuration", permitted_by=acks, cause="repeated"),
+    ]
+    result = RESULT | {"verdict": "invalid", "results": [{"checker": "log", "anomalies": found}]}
+    lines = format_run_summary(result, {"system": "a"}, None).splitlines()
+    [why] = [line for line in lines if line.startswith("  why ")]
+    assert why.startswith("  why        duplicate: acks=1 permits this (idempotence needs acks=all, ")
+
+
 def test_invalid_lists_the_worst_first_with_a_repro() -> None:
     found = [
         anomaly("duplicate", "x twice"),

@@ -226,8 +226,9 @@ def bugs(*words: str) -> tuple[int, str]:
 def test_the_list_and_one_entry() -> None:
     code, told = bugs()
     assert code == 0
-    assert told.count("\n") == len(CATALOGUE) + 1
-    assert told.endswith("misconfigurations of system 'broker'\n")
+    assert told.splitlines()[0].endswith("misconfigurations of system 'broker'")
+    assert all(told.count(f"\n  {entry.name} ") == 1 for entry in CATALOGUE)
+    assert "mutant" not in told
     code, told = bugs("truncate-to-hw")
     assert code == 0
     assert "KIP-101" in told

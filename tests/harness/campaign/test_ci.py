@@ -54,7 +54,7 @@ def ci(*words: str) -> tuple[int, str]:
 
 def list_rows(output: str) -> list[str]:
     """Return the rows of the suite's table, without its heading and its padding."""
-    return [" ".join(line.split()) for line in output.partition("\n\n")[0].splitlines()[1:]]
+    return [" ".join(line.split()) for line in output.split("\n\n")[1].splitlines()[1:]]
 
 
 @pytest.mark.long
@@ -63,7 +63,7 @@ def test_a_right_suite_passes_and_leaves_no_directories(repository: Path) -> Non
     code, told = ci("--junit", "junit.xml", "--summary", "summary.md")
     assert code == 0, told
     assert "passed a bag keeps what it took 2 no anomaly" in list_rows(told)
-    assert re.search(r"(?m)^passed   as it is known +\d  lost-write, as expected$", told), told
+    assert re.search(r"(?m)^  passed  as it is known +\d  lost-write, as expected$", told), told
     junit = JUnitXml.fromfile("junit.xml")
     assert (junit.tests, junit.failures, junit.errors) == (2, 0, 0)
     assert "## chaos: 2 passed" in Path("summary.md").read_text()

@@ -19,22 +19,22 @@ from chaos_harness.harness.tools.explore.results import Exploration
 @pytest.mark.parametrize(
     ("fields", "code", "verdict"),
     [
-        ({"runs": 1}, 0, "valid: found no anomaly in 1 run (0 s); a larger budget may find one"),
-        ({"runs": 4, "strategy": "branch", "checked": 7}, 0, "valid: found no anomaly in 7 checked branches"),
+        ({"runs": 1}, 0, "valid: found no anomaly in 1 run (0 s of real time); a larger budget may find one"),
+        ({"runs": 4, "strategy": "branch", "checked": 7}, 0, "valid: found no anomaly in 7 fault schedules"),
         (
             {"runs": 2, "unknown": 2},
             3,
-            "unknown: found no anomaly in 2 runs (0 s), but all were inconclusive",
+            "unknown: found no anomaly in 2 runs (0 s of real time), but all were inconclusive",
         ),
         (
             {"runs": 2, "missed": ["isr-shrink"]},
             3,
-            "unknown: found no anomaly in 2 runs (0 s), but the search",
+            "unknown: found no anomaly in 2 runs (0 s of real time), but the search",
         ),
         (
             {"runs": 44, "is_resumed": True},
             0,
-            "valid: found no anomaly in 44 runs (0 s since it was resumed)",
+            "valid: found no anomaly in 44 runs (0 s of real time since it was resumed)",
         ),
         ({"interrupted": True}, 130, "interrupted: found no anomaly in 0 runs"),
     ],
@@ -48,7 +48,7 @@ def test_verdict_names_each_anomaly_once():
     cycles = [(Finding(name, 1, ""), "first") for name in ("G0", "G1b", "lost-write", "G1c", "G2-item")]
     found = [*cycles, (Finding("lost-write", 1, ""), "second"), (Finding("G0", 1, ""), "third")]
     verdict = format_verdict(Exploration(runs=3, found=found))
-    assert verdict == "invalid: found lost-write, G0 and 3 more after 3 runs (0 s)"
+    assert verdict == "invalid: found lost-write, G0 and 3 more after 3 runs (0 s of real time)"
 
 
 @pytest.mark.parametrize(

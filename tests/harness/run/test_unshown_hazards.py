@@ -99,7 +99,7 @@ def assert_remarks(*texts):
 def test_a_valid_run_has_the_remark(tmp_path):
     done = invoke("test", *RETRY, "--out", tmp_path, "--junit", tmp_path / "junit.xml")
     assert done.exit_code == 0
-    assert f"\n  not shown  {CLAIM}" in done.stdout
+    assert f"\n  risk       {CLAIM}" in done.stdout
     files = [(tmp_path / name).read_text() for name in ("latest/report.html", "junit.xml")]
     assert_remarks(done.stdout, invoke("check", tmp_path / "latest").stdout, *files)
 

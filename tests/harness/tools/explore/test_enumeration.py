@@ -305,7 +305,7 @@ def test_unused_links_are_not_cut():
 
 def test_verdict_counts_inconclusive_runs():
     exploration = Exploration(strategy="enumerate", runs=5, sequences=20, unknown=1)
-    assert "5 runs (0 s), of which 1 was inconclusive;" in format_verdict(exploration)
+    assert "5 runs (0 s of real time), of which 1 was inconclusive;" in format_verdict(exploration)
 
 
 REPLICATED = REPERTOIRE._replace(replicas=("b1", "b2", "b3"))

@@ -126,7 +126,7 @@ def test_findings_are_reported(tmp_path: Path) -> None:
     assert "unreached" not in done.output
     assert "lost-write: " in done.output
     assert done.output.splitlines()[-1].startswith("invalid: found lost-write after 4 runs")
-    [folder] = {Path(line.split()[1]) for line in done.output.splitlines() if line.startswith("  kept ")}
+    [folder] = {Path(line.split()[1]) for line in done.output.splitlines() if line.startswith("  directory ")}
     assert "found by a search of 4 runs" in (folder / "report.html").read_text()
     [page] = (tmp_path / "runs").glob("search-*.html")
     assert f'href="{folder.name}/report.html"' in page.read_text()
