@@ -73,9 +73,8 @@ def build_fix_block(fix: Fix, *, with_figures: bool = True) -> Block:
 
 def _add_cost(advice: Advice, fix: Fix, with_figures: bool = True) -> Advice:
     name = choose_costliest(fix) if with_figures else ""
-    cost = "; ".join(
-        filter(None, (describe_stops(fix), name and describe_impacts(name, *fix.cost.impacts[name])))
-    )
+    figures = name and describe_impacts(name, *fix.cost.impacts[name])
+    cost = "; ".join(filter(None, (describe_stops(fix), figures)))
     if not (advice.steps and cost):
         return advice
     *others, last = advice.steps
@@ -86,12 +85,8 @@ def _add_cost(advice: Advice, fix: Fix, with_figures: bool = True) -> Advice:
 def describe_stops(fix: Fix) -> str:
     """Return the failures that stop writes only with the fix."""
     stops = ", ".join(fix.cost.unavailable)
-    is_unavoidable = bool(fix.stops and not fix.alternative)
-    return (
-        stops
-        and f"writes now stop during {stops}"
-        + "; no alternative that chaos tried avoids that" * is_unavoidable
-    )
+    remark = "; no alternative that chaos tried avoids that" if fix.stops and not fix.alternative else ""
+    return f"writes now stop during {stops}{remark}" if stops else ""
 
 
 def choose_costliest(fix: Fix) -> str:

@@ -91,20 +91,17 @@ def format_audit_inputs(
     lines: list[str] = []
     if configuration is not None:
         lines += _format_section("Unresolved", map(describe_unresolved, configuration.unresolved))
-        lines += _format_section(
-            "Risks",
-            (
-                f"{risk.name}{' (accepted)' * risk.accepted}, {risk.origin}: {risk.problem}."
-                for risk in configuration.risks
-            ),
+        risks = (
+            f"{r.name}{' (accepted)' * r.accepted}, {r.origin}: {r.problem}." for r in configuration.risks
         )
-        lines += _format_section(
-            f"{name_members(configuration).title()} with equal safety settings",
-            (name_topics(group, MAX_LISTED_TOPICS) for group in configuration.topic_groups),
-        )
+        groups = (name_topics(group, MAX_LISTED_TOPICS) for group in configuration.topic_groups)
+        lines += _format_section("Risks", risks)
+        lines += _format_section(f"{name_members(configuration).title()} with equal safety settings", groups)
         lines += _format_settings(configuration)
     if limits:
-        lines += ["", "Limits, not tested yet", *format_table(_tabulate_limits(limits))]
+        rows = list(dict.fromkeys(map(audit_limits.list_columns, limits)))
+        table = Table((), rows, footnote=audit_limits.describe_conditions(limits))
+        lines += ["", "Limits, not tested yet", *format_table(table)]
     return "\n".join([*lines, *_format_section("Assumptions", assumptions)][1:])
 
 
@@ -140,11 +137,6 @@ def _align(rows: Sequence[tuple[str, str, str]]) -> list[str]:
 def _format_section(title: str, items: Iterable[str]) -> list[str]:
     lines = [line for text in items for line in wrap("  - ", text)]
     return ["", title, *lines] if lines else []
-
-
-def _tabulate_limits(limits: Sequence[Limit]) -> Table:
-    rows = list(dict.fromkeys(map(audit_limits.list_columns, limits)))
-    return Table((), rows, footnote=audit_limits.describe_conditions(limits))
 
 
 def format_audit_summary(
@@ -185,10 +177,9 @@ def format_audit_summary(
     while shown and not fits(*findings[:shown], *end, [REST]):
         shown -= 1
     # If the steps of a fix have no room, its cost follows its goal.
-    unshown = (fix for fix, part in fixes if part not in findings[:shown])
-    costs: Part = next(
-        ([*_list_price(fix, result), Line("cost", describe_stops(fix))] for fix in unshown), []
-    )
+    unshown = [fix for fix, part in fixes if part not in findings[:shown]][:1]
+    costs: Part = [line for fix in unshown for line in _list_price(fix, result)]
+    costs += [Line("cost", describe_stops(fix)) for fix in unshown]
     costs = costs if fits(costs, *findings[:shown], *end, [REST]) else []
     return render([costs, *findings[:shown], *end, [REST]])
 
@@ -257,12 +248,10 @@ def _list_findings(result: AuditResult) -> tuple[list[Part], list[Part]]:
     groups = sorted(result.topics, key=lambda group: group.verdict is Verdict.VALID)
     required = [fix for fix in result.fixes if fix.required]
     flaws = _list_flaws(result)
+    unresolved = result.unresolved[result.verdict is Verdict.UNKNOWN :]
     remarks = [
         *list_remarks(result, brief=True),
-        *(
-            Line("unresolved", describe_unresolved(item))
-            for item in result.unresolved[result.verdict is Verdict.UNKNOWN :]
-        ),
+        *(Line("unresolved", describe_unresolved(item)) for item in unresolved),
         *(_summarize_risk(risk, format_headline(result)) for risk in risks),
     ]
     fixed = {name for fix in required for name in fix.change}
@@ -342,33 +331,26 @@ def list_side_effect_blocks(result: AuditResult) -> list[Block]:
 
 def _list_conditions(result: AuditResult, limits: Iterable[Limit]) -> Part:
     """Return each specific condition of the verdict or a limit, with the means to check it."""
-    conditions = dict.fromkeys(
-        [*list_conditions(result), *(each for limit in limits for each in limit.conditions)]
-    )
+    conditions = [*list_conditions(result), *(each for limit in limits for each in limit.conditions)]
     lines: Part = []
-    for each in (each for each in conditions if each.text not in result.product.general):
+    for each in (each for each in dict.fromkeys(conditions) if each.text not in result.product.general):
         line = Line("assumed", audit_limits.describe_condition(each))
         # A command that is wrapped cannot be copied.
-        is_broken = (
-            each.option == result.product.advice.find_check(each.text) and list(format_lines([line]))[1:]
-        )
-        lines += (
-            [line._replace(text=each.text), Line("check", each.option, is_command=True)]
-            if is_broken and each.option
-            else [line]
-        )
+        is_command = each.option and each.option == result.product.advice.find_check(each.text)
+        if is_command and list(format_lines([line]))[1:]:
+            lines += [line._replace(text=each.text), Line("check", each.option, is_command=True)]
+        else:
+            lines.append(line)
     return lines
 
 
 def _list_limits(limits: Sequence[LimitResult], *, with_tests: bool = False) -> Part:
-    texts: list[str] = []
-    for limit in limits:
-        text = audit_limits.describe_limit(limit)
-        texts += [text, _describe_test(limit)] if with_tests else [text] * (text not in texts)
-    if limits and not with_tests:
-        texts.append(
-            f"{audit_limits.summarize_tests(limits)}; to require more: --tolerate {limits[0].name}=TIME"
-        )
+    texts = list(map(audit_limits.describe_limit, limits))
+    if with_tests:
+        texts = [*chain(*zip(texts, map(_describe_test, limits), strict=True))]
+    elif limits:
+        tested = audit_limits.summarize_tests(limits)
+        texts = [*dict.fromkeys(texts), f"{tested}; to require more: --tolerate {limits[0].name}=TIME"]
     return [Line("" if number else "limits", text) for number, text in enumerate(texts)]
 
 
@@ -409,11 +391,8 @@ def _tabulate_scenarios(result: AuditResult, *, brief: bool = False, with_safe: 
         *(() if brief else (LEGEND, IN_THE_LOG * is_scoped)),
         OPTIONAL * any(row.failure not in result.tolerated for row in shown),
     ]
-    return Table(
-        ("fault", "scenario", *map(HEADINGS.__getitem__, columns)),
-        rows,
-        footnote=" ".join(filter(None, notes)),
-    )
+    headings = ("fault", "scenario", *(HEADINGS[column] for column in columns))
+    return Table(headings, rows, footnote=" ".join(filter(None, notes)))
 
 
 def _name_fault(scenario: str, result: AuditResult) -> str:
@@ -476,9 +455,8 @@ def describe_runs(result: AuditResult) -> str:
 def describe_verdict(result: AuditResult) -> str:
     """Return the verdict's cause, remedy, goals and limits as one line."""
     goals = describe_goals(result).rstrip(".")
-    return "; ".join(
-        filter(None, [format_headline(result), goals and f"goal: {goals}", *list_limits(result)])
-    )
+    clauses = [format_headline(result), goals and f"goal: {goals}", *list_limits(result)]
+    return "; ".join(filter(None, clauses))
 
 
 def describe_topics(group: TopicResult, limit: int | None = None) -> str:
@@ -502,10 +480,8 @@ def list_fix_facts(fix: Fix, result: AuditResult) -> list[str]:
     settings each failure needs, and what they cost.
     """
     safe = [row for row in fix.rows if row.loss.state == "not-found"]
-    runs, names = (
-        format_count(sum(row.loss.runs for row in safe), "run"),
-        ", ".join(row.failure for row in safe),
-    )
+    runs = format_count(sum(row.loss.runs for row in safe), "run")
+    names = ", ".join(row.failure for row in safe)
     facts = [f"With the final settings, {runs} lost no data under {names}."] * bool(fix.rows)
     facts += [
         f"With the final settings, {limit.setting or 'nothing'} limits {limit.name}"
@@ -550,12 +526,10 @@ def use_topic_name(text: str, result: AuditResult) -> str:
 
 def _describe_scenario(row: Row, result: AuditResult) -> Iterator[Line]:
     lost, lines = row.loss, []
-    found = "data is lost" if row.shows("lost") else "deleted data comes back"
     if lost.state in ("found", "inconclusive"):
-        detail = use_topic_name(lost.detail, result)
-        lines.append(
-            Line("", f"{found if row.loses_data else 'inconclusive'} when {lost.scenario}: {detail}")
-        )
+        harm = "data is lost" if row.shows("lost") else "deleted data comes back"
+        found = harm if row.loses_data else "inconclusive"
+        lines.append(Line("", f"{found} when {lost.scenario}: {use_topic_name(lost.detail, result)}"))
         lines += [Line("", shorten_path(Path(lost.run) / REPORT), is_command=True)] if lost.run else []
     doubts = (cell.detail for cell in row.cells.values() if cell is not lost and cell.state == "inconclusive")
     lines += [Line("", f"inconclusive: {doubt}") for doubt in dict.fromkeys(doubts)]
