@@ -117,7 +117,8 @@ def describe_cause(anomaly: Mapping[str, Any]) -> str:
     if isinstance(choice, Mapping):
         setting = _describe_setting(choice)
         meaning = f"{setting} permits this" if blamed == "configuration" else f"{meaning}: {setting}"
-        if (choice.get("setting"), anomaly.get("cause")) == ("acks", Cause.REPEATED):
+        # The setting alone does not suggest a duplicate. With acks=0, nothing is retried.
+        if (setting, anomaly.get("name"), anomaly.get("cause")) == ("acks=1", "duplicate", Cause.REPEATED):
             meaning += " (idempotence needs acks=all, so a retried record is stored again)"
         if choice.get("note") and not describe_fix(anomaly):
             meaning += f" ({choice['note']})"

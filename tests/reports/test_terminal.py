@@ -5,6 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
+
+from chaos_harness.reports.blame import describe_cause
 from chaos_harness.reports.remedies import REMEDIES
 from chaos_harness.reports.terminal import format_run_summary
 
@@ -73,6 +76,13 @@ def test_a_further_anomaly_has_its_cause_if_that_of_the_first_does_not_explain_i
     lines = format_run_summary(result, {"system": "a"}, None).splitlines()
     [why] = [line for line in lines if line.startswith("  why ")]
     assert why.startswith("  why        duplicate: acks=1 permits this (idempotence needs acks=all, ")
+
+
+@pytest.mark.parametrize(("name", "value"), [("duplicate", "0"), ("int-nonmonotonic-send", "1")])
+def test_only_a_duplicate_under_acks_1_is_explained_as_a_record_stored_again(name: str, value: str) -> None:
+    acks = {"setting": "acks", "value": value, "safe": "all"}
+    found = anomaly(name, "x", blame="configuration", permitted_by=acks, cause="repeated")
+    assert describe_cause(found) == f"acks={value} permits this"
 
 
 def test_invalid_lists_the_worst_first_with_a_repro() -> None:
