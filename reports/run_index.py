@@ -14,6 +14,7 @@ from markupsafe import Markup
 
 from ..harness.api.errors import UserError
 from ..harness.api.text.formatting import format_count
+from ..harness.campaign.decision import OUTCOMES
 from ..harness.files.atomic_write import write_atomically
 from ..harness.run.stored.store import SPEC
 from .account.model import Account, Table
@@ -31,6 +32,7 @@ INDEX = "runs.html"
 MAX_RUNS = 5_000
 """The page embeds the settings and results of every run, about 6 KB each."""
 MAX_LISTED = 10
+FAILED_MEANING = "A test fails if its run is unexpectedly invalid, breaks a limit or misses an expectation."
 FILTERS = {
     "outcome": "Result",
     "verdict": "Result",
@@ -75,16 +77,17 @@ def read_index(root: Path) -> list[IndexRow]:
 
 
 def build_index_account(root: Path, rows: Sequence[IndexRow], page: Path) -> Account:
-    """Return the counts of the verdicts, the latest runs, and where to read on."""
-    counts = Counter(row.summary.verdict for row in rows)
-    order = ("invalid", "failed", "unknown", "valid", NO_VERDICT)
-    totals = ", ".join(f"{count} {verdict}" for verdict in order if (count := counts[verdict]))
-
-    listed = [_format_row(row) for row in rows[:MAX_LISTED]]
-    older = len(rows) - len(listed)
-    table = Table(("run", "result"), listed, footnote=f"The page has {older:,} more." * bool(older))
+    """Return the counts of the outcomes, the latest runs, and where to read on."""
+    counts = Counter(row.summary.outcome for row in rows)
+    order = [*OUTCOMES.values(), NO_VERDICT]
+    totals = ", ".join(f"{counts[outcome]} {outcome}" for outcome in order if counts[outcome])
 
     failed = next((row for row in rows if row.summary.outcome == "failed"), None)
+    listed = [_format_row(row) for row in rows[:MAX_LISTED]]
+    older = len(rows) - len(listed)
+    notes = [FAILED_MEANING] * bool(failed) + [f"The page has {older:,} more."] * bool(older)
+    table = Table(("test", "run", "result"), listed, footnote=" ".join(notes))
+
     lines = [Line("report", str(page), is_command=True)]
     if failed is not None:
         command = shlex.join(["chaos", "check", str(root / failed.name)])
@@ -93,12 +96,12 @@ def build_index_account(root: Path, rows: Sequence[IndexRow], page: Path) -> Acc
     return Account(verdict="", headline=headline, scope="", tables=(table,), next_steps=tuple(lines))
 
 
-def _format_row(row: IndexRow) -> tuple[str, str]:
+def _format_row(row: IndexRow) -> tuple[str, str, str]:
     run = row.summary
     seed = run.sections["Options"].get("seed")
     choices = ", ".join([f"seed {seed}", *run.chosen] if seed else run.chosen)
-    problems = f": {'; '.join(run.problems)}" if run.outcome == NO_VERDICT else ""
-    return f"{row.name}\n  {choices}".rstrip(), run.headline + problems
+    result = "; ".join(run.problems) if run.outcome == NO_VERDICT else run.headline
+    return run.outcome, f"{row.name}\n  {choices}".rstrip(), result.removeprefix(f"{run.outcome}: ")
 
 
 def write_html_index_of_runs(root: Path, rows: Sequence[IndexRow] = ()) -> Path:

@@ -37,7 +37,7 @@ def write_runs(root):
 def test_the_index_lists_each_run_once_and_keeps_text_as_text(tmp_path):
     result = invoke("runs", write_runs(tmp_path))
     assert result.exit_code == 0 and result.output.endswith(f" {tmp_path / 'runs.html'}\n")
-    assert result.output.startswith("4 runs, the latest first: 2 invalid, 1 valid, 1 not checked\n")
+    assert result.output.startswith("4 runs, the latest first: 2 failed, 1 passed, 1 not checked\n")
     assert re.search(r"2-lossy +invalid: .*\n +seed \d+, .*acks=1", result.output), result.output
     page = (tmp_path / "runs.html").read_text()
     assert page.count("<tr data-name=") == 4
