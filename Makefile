@@ -214,7 +214,6 @@ figures-speed: $(VENV)/installed
 	$(BIN)/python benchmarks/checkers.py --sizes 1000000 --porcupine "$$scratch/porcupine"
 	$(BIN)/python benchmarks/serializers.py
 	$(BIN)/python benchmarks/log_checkers.py
-	$(BIN)/python benchmarks/impact.py
 	$(BIN)/python benchmarks/decoders.py
 
 # These commands exit with 1 when they find what they look for.
@@ -232,7 +231,6 @@ figures-findings: $(VENV)/installed
 	$(HAZARD) --workload register --nemesis partition --set conflict=lww --set sloppy.quorum=true --nodes 5 $(FOUND)
 	$(BIN)/chaos test --nemesis partition --workload eos --set kafka.version=4.4.0 --seeds 20 --as-drawn $(FOUND)
 	$(BIN)/python benchmarks/absences.py compaction
-	$(BIN)/chaos sweep --matrix durability --seed 100 --seeds 2 $(FOUND)
 
 # Measure the load on real servers, and the cost of observing requests.
 figures-servers: $(VENV)/installed

@@ -118,6 +118,6 @@ def test_the_figures_of_performance_are_those_of_the_measurements():
     for quoted, measured in [
         (r"three brokers in about (\d+)", r"report, release \S+ takes ([\d.]+)"),
         (r"transactions in about (\d+)", r"\| `list-append` \| ([\d.]+)"),
-        (r"needs about (\d+)", r"Elle \S+ took ([\d.]+)"),
+        (r"about (\d+) times as fast as Porcupine", r"Porcupine took ([\d.]+) times"),
     ]:
         assert int(re.search(quoted, readme)[1]) == round(float(re.search(measured, results)[1]))
