@@ -24,6 +24,7 @@ BOOTSTRAP = '--bootstrap-server "$BROKER"'
 LAST_REPLICA_LIMIT = "Without eligible leader replicas, the last in-sync replica can lose data (KIP-966)"
 LAST_REPLICA_ADVICE = "Upgrade to Kafka 4.0 or later in KRaft mode and enable eligible leader replicas"
 VERDICT_COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
+OUTCOME_COLOURS = {"passed": "green", "failed": "red", "unknown": "yellow"}
 REQUIREMENTS: dict[str, str] = {}
 
 
