@@ -195,6 +195,21 @@ def _measure_longest_s(down, world):
     return max(ends) - down.start_s
 
 
+def _serves_no_client(example, world):
+    """Return True if the workload's requests waited during a fault at a node, and none was served.
+
+    Nothing then shows that their shards were up, so a limit may be unknown. It must not fail.
+    """
+    attempts = [one for one in world.attempts if one.host.startswith("client")]
+    for fault in (fault for fault in example.spec.schedule.faults if fault.selector != "clients"):
+        start_s, end_s = fault.at_ms / 1000, (fault.at_ms + fault.duration_ms) / 1000
+        met = [one for one in attempts if start_s < one.start_s < end_s]
+        is_served = any(one.has_succeeded and one.end_s < end_s for one in met)
+        if not is_served and any(one.end_s - one.start_s > 1 for one in met):
+            return True
+    return False
+
+
 def list_violations(example, result, world):
     """Yield the name of each property that a run violates, with the details."""
     for kind, option in (("writes", "max_write_outage"), ("reads", "max_read_outage")):
@@ -202,7 +217,8 @@ def list_violations(example, result, world):
         longest_s = max((_measure_longest_s(down, world) for down in downs), default=0)
         met_s = max((down.end_s - down.start_s for down in downs if _is_visible(down, world)), default=0)
         if not example.downs and not (limit := check_limits(result, **{option: "1s"})):
-            yield "false alarm", limit.reason
+            if limit.verdict != "unknown" or not _serves_no_client(example, world):
+                yield "false alarm", limit.reason
         if met_s and (limit := check_limits(result, **{option: met_s - 0.5})):
             yield "wrong pass", f"{kind} were down for {met_s:.1f} s, but: {limit.reason}"
 

@@ -15,5 +15,6 @@ MOVED_CLIENTS = 20002
 def test_limits_and_bounds_agree_with_the_truth(seed):
     example = draw_example(seed)
     result, world = run_example(example)
-    assert result.verdict == "valid"
+    # At three requests a second, a brief fault may meet none, and such a run has tested nothing.
+    assert result.verdict == "valid" or (result.verdict, result.reason_codes) == ("unknown", ("no-overlap",))
     assert not list(list_violations(example, result, world)), example
