@@ -216,8 +216,9 @@ def list_violations(example, result, world):
         downs = [down for down in example.downs if down.stops(kind)]
         longest_s = max((_measure_longest_s(down, world) for down in downs), default=0)
         met_s = max((down.end_s - down.start_s for down in downs if _is_visible(down, world)), default=0)
-        if not example.downs and not (limit := check_limits(result, **{option: "1s"})):
-            if limit.verdict != "unknown" or not _serves_no_client(example, world):
+        if not example.downs:
+            limit = check_limits(result, **{option: "1s"})
+            if not (limit or (limit.verdict == "unknown" and _serves_no_client(example, world))):
                 yield "false alarm", limit.reason
         if met_s and (limit := check_limits(result, **{option: met_s - 0.5})):
             yield "wrong pass", f"{kind} were down for {met_s:.1f} s, but: {limit.reason}"
