@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.ops import Op
@@ -18,8 +19,8 @@ from .explain_transactions import (
     explain_phantom_read,
     explain_torn_transaction,
 )
-from .outputs import Outputs
-from .transfers import Transfers
+from .outputs import Outputs, Place
+from .transfers import Transfers, parse_output_record
 
 EXPLANATIONS: Mapping[str, Callable[[FindingContext], Explanation]] = {
     "eos-duplicate": explain_duplicated_input,
@@ -57,12 +58,35 @@ def explain_findings(
             FindingContext(place, transfers, outputs, finding, ops)
         ),
         faults=place.faults,
-        find_proof_time=_find_proof_time,
+        find_proof_time=partial(_find_proof_time, seen, outputs),
         out_of=count_input_records_in_partition,
     )
 
 
-def _find_proof_time(finding: AnomalyInstance, ops: list[Op]) -> int | None:
-    """Return when a regression was seen, or when the second of two commits for one input was confirmed."""
-    is_confirmed = finding.name == "eos-duplicate" and sum(op.type == "ok" for op in ops) > 1
-    return max(op.time for op in ops) if is_confirmed or finding.name == "offset-regression" else None
+def _find_proof_time(
+    seen: Observations, outputs: Outputs, finding: AnomalyInstance, ops: list[Op]
+) -> int | None:
+    """Return when a regression was seen, or when an input was first known to have two committed outputs."""
+    if finding.name == "offset-regression":
+        return max(op.time for op in ops)
+    if finding.name != "eos-duplicate":
+        return None
+    proofs = [max(op.time for op in ops)] if sum(op.type == "ok" for op in ops) > 1 else []
+    # A zombie's commit is never confirmed. Without the reads, a later power loss would excuse its duplicate.
+    if outputs.read_committed:
+        reads = (_find_first_read(seen, outputs, (name, at)) for name, at, _ in finding.detail["outputs"])
+        proofs += sorted(time for time in reads if time is not None)[1:2]
+    return min(proofs, default=None)
+
+
+def _find_first_read(seen: Observations, outputs: Outputs, place: Place) -> int | None:
+    """Return when an output was first read as committed. Another record may have had its offset before."""
+    reads = seen.partitions[place[0]].reads
+    ends = (
+        seen.operations[position].end
+        for offset, value, position in zip(reads.offset, reads.value, reads.operation, strict=True)
+        if offset == place[1]
+        and position not in seen.uncommitted
+        and parse_output_record(value) == outputs.at[place]
+    )
+    return min((end for end in ends if end is not None), default=None)

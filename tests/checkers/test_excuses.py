@@ -187,3 +187,27 @@ def test_accepting_one_of_two_bugs_leaves_the_other_invalid(run, ended_run):
 
     assert check(run.checkers, [crash], [crash.signature]) == {name for name, _ in run.check(run.ops)}
     assert check(["availability"], [crash, stall], [crash.signature]) == {"stall"}
+
+
+@pytest.mark.parametrize(
+    ("copies_read", "blame"), [(2, "server"), (1, "configuration"), (0, "configuration")]
+)
+def test_a_power_loss_explains_no_duplicate_that_a_consumer_had_read(copies_read, blame):
+    name = "eos-duplicate--unknown-and-yet-committed-then-done-again.invalid.jsonl"
+    ops = read_history(Path(__file__).parent / "histories" / "exactly-once" / name).ops
+    final = next(op.index for op in ops if op.f == "final-read")
+    outputs = next(op.value for op in ops if (op.f, op.type, op.key) == ("final-read", "ok", "output/0"))
+    time = ops[final - 1].time
+    read = {"value": outputs[: 1 + copies_read], "extra": {"assigned": [["output/0", 0]]}}
+    added = [
+        Op(index=0, time=time + 1, process=5, type="invoke", f="poll"),
+        Op(index=0, time=time + 2, process=5, type="ok", f="poll", **read),
+    ]
+    fault = {"fault": 1, "params": {}, "targets": ["b1", "b2", "b3"], "verified": True}
+    added += [
+        Op(index=0, time=time + 3, process=NEMESIS, type=type, f=f, value=fault)
+        for f in ("power", get_fault_kind("power").undo)
+        for type in ("invoke", "ok")
+    ]
+    run = Run(ops, CheckContext(system="broker", workload="eos"), ("exactly-once",))
+    assert run.check([*ops[:final], *added, *ops[final:]])["eos-duplicate", "input/0"].blame == blame
