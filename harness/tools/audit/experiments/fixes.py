@@ -84,8 +84,7 @@ def add_advice(fix: Fix, advice: Advice, diffs: Sequence[Patch]) -> Fix:
     cells = [row.loss for row in fix.rows if row.failure in fix.prevents] or [row.loss for row in fix.rows]
     runs, lossy = sum(cell.runs for cell in cells), sum(cell.found for cell in cells)
     outcomes = [f"{runs - lossy} of {format_count(runs, 'run')} lost no data"] * bool(runs)
-    # A limit that follows from arithmetic alone has no run.
-    outcomes += ["the new limit held"] * any(limit.probes for limit in fix.limits)
+    outcomes += _describe_limit_tests(fix.limits)
     if outcomes:
         where = f"in a new cluster on {real}" if real else "in simulation"
         advice = mark_simulated(advice, where, " and ".join(outcomes))
@@ -95,6 +94,13 @@ def add_advice(fix: Fix, advice: Advice, diffs: Sequence[Patch]) -> Fix:
         patches=list_patches(diffs, advice),
         requirements=tuple(step.describe() for step in advice.safe_steps),
     )
+
+
+def _describe_limit_tests(limits: Sequence[LimitResult]) -> list[str]:
+    # A limit that follows from arithmetic alone has no run.
+    states = {limit.state for limit in limits if limit.probes}
+    result = "held" if states == {"confirmed"} else "was not confirmed"
+    return [f"the new limit {result}"] if states else []
 
 
 class FixSearch:
