@@ -29,7 +29,7 @@ def read_text(path: Path) -> str:
         with path.open("rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
-        raise UserError(f"{path}: {error.strerror}") from None
+        raise UserError(f"{path}: {error.strerror}: check the path") from None
     if len(data) > MAX_FILE_BYTES:
         raise UserError(
             f"{path}: the file has more than {MAX_FILE_BYTES >> 20} MB, "

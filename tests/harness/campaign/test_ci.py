@@ -198,6 +198,8 @@ def test_a_mistake_in_the_file_is_one_line(repository: Path, text: str, complain
     [
         ((), "no chaos.toml here"),
         (("other.toml",), "other.toml: No such file"),
+        (("nowhere/chaos.toml",), "No such file or directory: check the path"),
+        ((".",), "Is a directory: check the path"),
         (("--shard", "1/2"), "no chaos.toml here"),
     ],
 )
