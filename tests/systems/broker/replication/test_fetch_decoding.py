@@ -53,6 +53,7 @@ FETCHED = st.builds(
     log_start_offset=INT64,
     diverging=st.one_of(st.none(), st.builds(EpochEnd, INT32, st.integers(0, (1 << 63) - 1))),
     aborted=st.none(),
+    preferred_replica=INT32,
 )
 ANSWER = st.one_of(
     st.tuples(INT32, st.just(0), FETCHED),
