@@ -126,11 +126,27 @@ def draft_suite(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Draft:
             draft.omissions += [replace(spared, faults=faults)] if faults else []
     draft.questions = [ask for ask in draft.questions if not draft.omits(ask.workload, ask.fault)]
 
-    for workload, fault in _choose_tests(rows, workloads, own_runs):
+    relevant = {name: _drop_outdated(draft, rows[name], own_runs[name]) for name in workloads}
+    for workload, fault in _choose_tests(rows, workloads, relevant):
         if not draft.omits(workload, fault):
             test = Request(workload, fault, draft.get_settings(workload, fault))
             _confirm(draft, test, rows[workload], own_runs[workload])
     return draft
+
+
+def _drop_outdated(draft: Draft, row: Row, runs: Sequence[Cell]) -> list[Cell]:
+    """Drop the runs that lacked the settings which their workload needs even without faults.
+
+    Nothing repeats them, so their faults would stay in doubt, and the suite would keep needless substitutes.
+    """
+
+    def is_outdated(run: Cell) -> bool:
+        # An omitted test needs its substitute, whichever settings have shown the failure.
+        if row.is_former or draft.omits(run.workload, run.fault):
+            return False
+        return not draft.settings[run.workload].items() <= run.without.items()
+
+    return [run for run in runs if not is_outdated(run)]
 
 
 def _choose_tests(

@@ -73,6 +73,28 @@ def test_suite_avoids_every_bug_and_omits_nothing_that_a_setting_cures(bugs):
         assert list_tests(draft) == list_tests(settle(lambda _: False))
 
 
+@pytest.mark.parametrize(
+    ("settings", "is_former", "control", "has_substitute"),
+    [
+        ({}, False, "unknown", False),
+        ({"option": 0}, False, "unknown", True),
+        ({}, True, "unknown", True),
+        ({}, False, "passed", True),
+    ],
+)
+def test_failure_without_the_cure_of_its_workload_needs_no_substitute(
+    settings, is_former, control, has_substitute
+):
+    rows = {"set": ROWS["set"], "lock": Row(FAULTS, CHOICES[:2], is_former=is_former)}
+    calm = Cell(workload="lock", fault="none", status="failed")
+    failure = replace(calm, fault="pause", without=settings)
+    runs = [calm, calm, replace(calm, without={"option": 0}, status="passed"), failure]
+    runs.append(replace(failure, fault="control", status=control))
+    if control == "passed":  # The failure is rare, so the suite omits its fault.
+        runs.append(replace(failure, status="passed"))
+    assert (("lock", "lost-responses") in list_tests(draft_suite(rows, runs))) == has_substitute
+
+
 @given(st.data())
 def test_search_of_an_erratic_server_ends_with_confirmed_tests(data):
     assert settle(lambda _: data.draw(st.sampled_from([False, False, False, True]))).is_confirmed
