@@ -274,7 +274,7 @@ studies-real: $(VENV)/installed
 
 # Compare each standard failure with Apache Kafka (about 35 minutes; needs root and Java).
 failures-real: $(VENV)/installed
-	PYTHONHASHSEED=0 $(BIN)/python benchmarks/standard_failures.py
+	$(BIN)/python benchmarks/standard_failures.py
 	$(MAKE) --no-print-directory docs
 
 # Regenerate the screenshots of the manual. Requires Chromium and ChromeDriver.

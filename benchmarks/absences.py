@@ -12,6 +12,8 @@ import sys
 from collections import Counter
 from collections.abc import Iterator
 
+from hash_seed import pin_hash_seed
+
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.errors import UserError
 from chaos_harness.harness.api.spec import Spec
@@ -95,4 +97,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    pin_hash_seed()
     main()

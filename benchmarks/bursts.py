@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+from hash_seed import pin_hash_seed
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.bugs.catalogue import make_run_spec_with_random_faults
@@ -31,7 +32,6 @@ from chaos_harness.harness.campaign.resolution import build_test_from_user_optio
 from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.random_settings import mark_random_settings
-from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 
 BUNDLED = ("broker", "quorum")
 CORRECT_SEEDS = range(5)
@@ -180,6 +180,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    if os.environ.get("PYTHONHASHSEED") != HASH_SEED:
-        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": HASH_SEED})
+    pin_hash_seed()
     sys.exit(main())

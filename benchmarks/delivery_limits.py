@@ -12,6 +12,7 @@ import argparse
 import statistics
 from pathlib import Path
 
+from hash_seed import pin_hash_seed
 from msgspec.structs import replace
 from trade_offs import build_spec, sample_load
 
@@ -57,4 +58,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    pin_hash_seed()
     main()

@@ -10,7 +10,6 @@ To compare two releases, run `catalogue` with the interpreter of each, and with 
 from __future__ import annotations
 
 import argparse
-import os
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -18,12 +17,12 @@ from itertools import product
 from pathlib import Path
 
 from bursts import BUNDLED, BY_DESIGN, Journal, list_workloads
+from hash_seed import pin_hash_seed
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.bugs.catalogue import make_run_spec_with_random_faults
 from chaos_harness.harness.campaign.definition import TestDefinition
 from chaos_harness.harness.campaign.resolution import build_test_from_user_options
-from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 
 SEEDS = range(100, 105)
 NEMESES = {
@@ -66,6 +65,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    if os.environ.get("PYTHONHASHSEED") != HASH_SEED:
-        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": HASH_SEED})
+    pin_hash_seed()
     sys.exit(main())

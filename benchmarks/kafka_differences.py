@@ -17,6 +17,7 @@ import sys
 from pathlib import Path
 
 import msgspec
+from hash_seed import pin_hash_seed
 
 from chaos_harness.harness.api.bugs.releases import Difference, includes_anomaly
 from chaos_harness.harness.api.spec import Spec
@@ -157,4 +158,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    pin_hash_seed()
     main()

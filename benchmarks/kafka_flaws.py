@@ -12,12 +12,11 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
-import sys
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 
+from hash_seed import pin_hash_seed
 from search_rate import measure_cpu_seconds
 
 from chaos_harness.harness.api.settings import ANY
@@ -26,7 +25,6 @@ from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.runs import summarize_run
 from chaos_harness.harness.run.outcome import load_stored_run_outcome
 from chaos_harness.harness.run.planning.random_settings import mark_random_settings
-from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 from chaos_harness.harness.tools.explore.branching.start import run_branching_search
 from chaos_harness.harness.tools.explore.results import Exploration
 from chaos_harness.systems.broker.releases import RELEASES
@@ -131,7 +129,5 @@ def describe_findings(exploration: Exploration) -> list[str]:
 
 
 if __name__ == "__main__":
-    # With another hash seed than the search's, a stored run takes another course.
-    if os.environ.get("PYTHONHASHSEED") != HASH_SEED:
-        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": HASH_SEED})
+    pin_hash_seed()
     main()

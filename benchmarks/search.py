@@ -18,15 +18,14 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import subprocess
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from itertools import product
 from pathlib import Path
 
 import msgspec
+from hash_seed import pin_hash_seed
 
 from chaos_harness.harness.api import registry
 from chaos_harness.harness.api.bugs.catalogue import make_scripted_spec
@@ -36,7 +35,6 @@ from chaos_harness.harness.campaign.engine import Budget
 from chaos_harness.harness.campaign.runs import RunLine
 from chaos_harness.harness.run.execution.execute import execute_spec
 from chaos_harness.harness.run.planning.random_settings import mark_random_settings
-from chaos_harness.harness.run.reruns.determinism import HASH_SEED
 from chaos_harness.harness.tools.explore.branching.start import run_branching_search
 from chaos_harness.harness.tools.explore.enumeration.repertoire import build_pattern_runs
 from chaos_harness.harness.tools.explore.patterns import BUNDLED, read_patterns
@@ -193,8 +191,5 @@ def search_with_random_nemeses(name: str, spec: Spec, asked: argparse.Namespace)
 
 
 if __name__ == "__main__":
-    # With another hash seed than the search's, a repeated run takes another course and its finding counts
-    # as a miss.
-    if os.environ.get("PYTHONHASHSEED") != HASH_SEED:
-        os.execve(sys.executable, sys.orig_argv, os.environ | {"PYTHONHASHSEED": HASH_SEED})
+    pin_hash_seed()
     main()

@@ -1,7 +1,6 @@
 """Runs each standard failure on the bundled broker and on Apache Kafka (`make failures-real`).
 
-    PYTHONHASHSEED=0 python benchmarks/standard_failures.py [WORKLOAD...] [--failure NAME] [--out DIRECTORY]
-        [--only run|store]
+    python benchmarks/standard_failures.py [WORKLOAD...] [--failure NAME] [--out DIRECTORY] [--only run|store]
 
 Kafka gets the test that `chaos replay RUN --system kafka` builds, with one controller. The first run of each
 failure on a calm machine counts, and its figures go to docs/reference/standard_failures.jsonl. A failure that
@@ -19,6 +18,7 @@ import sys
 from pathlib import Path
 
 import msgspec
+from hash_seed import pin_hash_seed
 from trade_offs import MAX_LOAD, ROOT, sample_load
 
 from chaos_harness.harness.api.impact import Impact
@@ -110,4 +110,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    pin_hash_seed()
     main()

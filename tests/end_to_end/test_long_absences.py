@@ -1,5 +1,10 @@
 """Long absences on the bundled broker. `benchmarks/absences.py` runs more seeds and workloads."""
 
+import os
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
 
 from chaos_harness.harness.api.schedule import Fault, Schedule
@@ -77,3 +82,14 @@ def test_time_stays_advanced_for_clients_and_after_a_clock_fault():
 def test_an_absence_of_all_clients_is_tested_by_their_return():
     result = run("txn", 6, {"absence.party": "producer", "absence.within": True, "txn.stall.probability": 0})
     assert (result.verdict, result.faults["overlapping"]) == ("valid", 1)
+
+
+def test_the_benchmark_counts_the_same_symptoms_under_any_hash_seed():
+    script = Path(__file__).parents[2] / "benchmarks" / "absences.py"
+    command = [sys.executable, script, "compaction", "--seeds", "3"]
+    first, second = (
+        subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": seed}, text=True)
+        for seed in "01"
+    )
+    assert " of 3: compaction-resurrected-key" in first
+    assert first == second
