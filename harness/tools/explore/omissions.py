@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import NamedTuple
 
 import msgspec
@@ -126,27 +127,11 @@ def draft_suite(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Draft:
             draft.omissions += [replace(spared, faults=faults)] if faults else []
     draft.questions = [ask for ask in draft.questions if not draft.omits(ask.workload, ask.fault)]
 
-    relevant = {name: _drop_outdated(draft, rows[name], own_runs[name]) for name in workloads}
-    for workload, fault in _choose_tests(rows, workloads, relevant):
+    for workload, fault in _choose_tests(rows, workloads, own_runs):
         if not draft.omits(workload, fault):
             test = Request(workload, fault, draft.get_settings(workload, fault))
             _confirm(draft, test, rows[workload], own_runs[workload])
     return draft
-
-
-def _drop_outdated(draft: Draft, row: Row, runs: Sequence[Cell]) -> list[Cell]:
-    """Drop the runs that lacked the settings which their workload needs even without faults.
-
-    Nothing repeats them, so their faults would stay in doubt, and the suite would keep needless substitutes.
-    """
-
-    def is_outdated(run: Cell) -> bool:
-        # An omitted test needs its substitute, whichever settings have shown the failure.
-        if row.is_former or draft.omits(run.workload, run.fault):
-            return False
-        return not draft.settings[run.workload].items() <= run.without.items()
-
-    return [run for run in runs if not is_outdated(run)]
 
 
 def _choose_tests(
@@ -244,10 +229,27 @@ def _list_doubts(rows: Mapping[str, Row], runs: Sequence[Cell]) -> Iterator[Omis
     """Yield what the suite would omit if each run of a workload that has not passed were a failure."""
     for run in (run for run in runs if not run.has_passed):
         row = rows[run.workload]
-        passed = (other for other in runs if other.has_passed and other.fault == run.fault)
-        if all(_find_level(row, other) <= _find_level(row, run) for other in passed):
+        if not (_is_cured(row, run, runs) or _is_outdated(row, run, runs)):
             yield (omission := _omit(run, row))
             yield from _spare_relatives(omission, rows)
+
+
+def _is_cured(row: Row, run: Cell, runs: Sequence[Cell]) -> bool:
+    """Return True if the same test has passed with a later choice of settings."""
+    passed = (other for other in runs if other.has_passed and other.fault == run.fault)
+    return any(_find_level(row, other) > _find_level(row, run) for other in passed)
+
+
+def _is_outdated(row: Row, run: Cell, runs: Sequence[Cell]) -> bool:
+    """Return True if a run with faults lacked a setting that cures its workload without faults.
+
+    Nothing repeats it, so its fault would stay in doubt, and the suite would keep a needless substitute.
+    """
+    # A control that passes can still blame the fault. An inconclusive one might have passed.
+    may_need_fault = any(not control.has_failed for control in _select(runs, _get_control(run)))
+    if row.is_former or not run.has_faults or may_need_fault:
+        return False
+    return any(_is_cured(row, failure, runs) for failure in _list_calm_failures(run, runs))
 
 
 def _spare_relatives(omission: Omission, rows: Mapping[str, Row]) -> Iterator[Omission]:
@@ -331,17 +333,18 @@ def _select(runs: Sequence[Cell], request: Request) -> list[Cell]:
     return [each for each in runs if _repeat(each) == request]
 
 
+def _list_calm_failures(run: Cell, runs: Sequence[Cell]) -> Iterator[Cell]:
+    """Yield the failures of the run's workload without faults, with at least the run's settings."""
+    for each in runs:
+        is_calm = each.workload == run.workload and not each.has_faults
+        if is_calm and each.has_failed and run.without.items() <= each.without.items():
+            yield each
+
+
 def find_control(failure: Cell, runs: Sequence[Cell]) -> Cell | None:
     """Return a run without faults that fails too, or else the same run without faults if it has passed."""
-
-    def list_candidates() -> Iterator[Cell]:
-        for each in runs:
-            is_calm = each.workload == failure.workload and not each.has_faults
-            if is_calm and each.has_failed and failure.without.items() <= each.without.items():
-                yield each
-        yield from (run for run in _select(runs, _get_control(failure)) if run.has_passed)
-
-    return next(list_candidates(), None)
+    passed = (run for run in _select(runs, _get_control(failure)) if run.has_passed)
+    return next(chain(_list_calm_failures(failure, runs), passed), None)
 
 
 def request_control(failure: Cell, runs: Sequence[Cell]) -> Request | None:

@@ -73,26 +73,34 @@ def test_suite_avoids_every_bug_and_omits_nothing_that_a_setting_cures(bugs):
         assert list_tests(draft) == list_tests(settle(lambda _: False))
 
 
+CALM_FAILURE = Cell(workload="set", fault="none", status="failed")
+CURE = replace(CALM_FAILURE, without={"option": 0}, status="passed")
+FAILED_PAUSE = replace(CALM_FAILURE, fault="pause")
+FAILED_CONTROL = replace(CALM_FAILURE, fault="control")
+
+
 @pytest.mark.parametrize(
-    ("settings", "is_former", "control", "has_substitute"),
+    ("runs", "is_former", "has_substitute"),
     [
-        ({}, False, "unknown", False),
-        ({"option": 0}, False, "unknown", True),
-        ({}, True, "unknown", True),
-        ({}, False, "passed", True),
+        ([CURE, FAILED_PAUSE], False, False),
+        ([CURE, FAILED_PAUSE], True, True),
+        ([CURE, replace(FAILED_PAUSE, without=CURE.without)], False, True),
+        ([replace(CURE, status="unknown"), FAILED_PAUSE], False, True),
+        ([CURE, FAILED_PAUSE, FAILED_CONTROL], False, False),
+        ([CURE, FAILED_PAUSE, replace(FAILED_CONTROL, status="passed")], False, True),
+        ([CURE, FAILED_PAUSE, replace(FAILED_CONTROL, status="unknown")], False, True),
     ],
 )
-def test_failure_without_the_cure_of_its_workload_needs_no_substitute(
-    settings, is_former, control, has_substitute
-):
-    rows = {"set": ROWS["set"], "lock": Row(FAULTS, CHOICES[:2], is_former=is_former)}
-    calm = Cell(workload="lock", fault="none", status="failed")
-    failure = replace(calm, fault="pause", without=settings)
-    runs = [calm, calm, replace(calm, without={"option": 0}, status="passed"), failure]
-    runs.append(replace(failure, fault="control", status=control))
-    if control == "passed":  # The failure is rare, so the suite omits its fault.
-        runs.append(replace(failure, status="passed"))
-    assert (("lock", "lost-responses") in list_tests(draft_suite(rows, runs))) == has_substitute
+def test_failure_without_the_cure_of_its_workload_needs_no_substitute(runs, is_former, has_substitute):
+    rows = {**ROWS, "set": Row(FAULTS, CHOICES, is_former=is_former)}
+    tests = list_tests(draft_suite(rows, [CALM_FAILURE, CALM_FAILURE, *runs]))
+    assert (("lock", "lost-responses") in tests) == has_substitute
+
+
+@pytest.mark.parametrize(("runs", "has_substitute"), [([], False), ([FAILED_CONTROL], True)])
+def test_failure_without_faults_needs_a_cure_of_its_own(runs, has_substitute):
+    tests = list_tests(draft_suite(ROWS, [CALM_FAILURE, CALM_FAILURE, CURE, *runs]))
+    assert (("register", "pause") in tests) == has_substitute
 
 
 @given(st.data())
