@@ -18,6 +18,9 @@ from ...harness.api.node_process import NodeFile
 from ...harness.files.atomic_write import write_atomically
 
 MAIN_CLASS = "org.apache.cassandra.tools.NodeTool"
+JMX = "jmx"
+JMX_PORT = 17199
+"""The usual port, 7199, may belong to another Cassandra on an SSH host."""
 POLL_S = 0.2
 
 
@@ -44,9 +47,7 @@ class NodetoolRunner:
     """The supervisor's side of `run_nodetool`. `command` starts nodetool, without its arguments."""
 
     def __init__(self, file: NodeFile, command: Sequence[str]) -> None:
-        # The usual port may belong to another Cassandra on an SSH host.
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port: int = free.getsockname()[1]
+        self.port = _choose_port(file)
         self._request, self._result = _locate_files(file)
         self._log = self._result.with_suffix(".log")
         self._command = command
@@ -71,6 +72,17 @@ class NodetoolRunner:
                     stdout=log,
                     stderr=log,
                 )
+
+
+def _choose_port(file: NodeFile) -> int:
+    """Return the JMX port that the backend has reserved, or a free one if a subclass declares none.
+
+    Another program can take a free port while the JVM starts, and the node then exits.
+    """
+    if JMX in file.ports:
+        return file.ports[JMX].listen[1]
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return int(free.getsockname()[1])
 
 
 def _locate_files(file: NodeFile) -> tuple[Path, Path]:

@@ -17,7 +17,7 @@ from ...harness.nodes.faketime import SETTING as FAKETIME
 from ...harness.nodes.jars import JAVA, Jars
 from ..clients.bundled import BundledServer
 from ..clients.cql.system import CLIENT_SETTINGS, CqlSystem
-from .nodetool import run_nodetool
+from .nodetool import JMX, JMX_PORT, run_nodetool
 
 server = Scope("server")
 JARS = Jars("cassandra", "5.0.9", ("org.apache.cassandra:cassandra-all:{}", "org.slf4j:slf4j-simple:2.0.17"))
@@ -77,7 +77,7 @@ class CassandraSystem(BundledServer, CqlSystem):
         ),
     )
     settings = (JARS.setting, *SERVER_SETTINGS, *CLIENT_SETTINGS, FAKETIME)
-    node = NodeInfo("c", "server", 0, 9042, ports={"storage": 7000})
+    node = NodeInfo("c", "server", 0, 9042, ports={"storage": 7000, JMX: JMX_PORT})
 
     changes = frozenset({"join", "leave"})
     only_on_request = changes
