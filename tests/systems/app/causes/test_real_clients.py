@@ -58,7 +58,7 @@ def compile_java(source: Path, directory: Path) -> list[str]:
 LIBRDKAFKA = [
     ("no-transaction", interrupt("kill", 2_000), EXACTLY_ONCE),
     ("from-the-end", interrupt("kill", 0), {}),
-    ("commit-on-shutdown", interrupt("stop", 2_000), {}),
+    ("commit-on-shutdown", interrupt("stop", 2_000), {"rate": 10}),
 ]
 
 

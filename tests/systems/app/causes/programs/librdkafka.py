@@ -48,9 +48,11 @@ def relay():
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     consumer, producer = subscribe(), Producer(SERVERS | {"enable.idempotence": True})
-    while not stopping.is_set():
-        written = []
-        for record in takewhile(lambda _: not stopping.is_set(), poll(consumer)):
+    is_last = False
+    while not is_last:
+        # One more poll follows the signal, which at the end of a batch would leave nothing to lose.
+        batch, is_last, written = poll(consumer), stopping.is_set(), []
+        for record in takewhile(lambda _: not stopping.is_set(), batch):
             write(producer, record)
             written.append(record)
         offsets = find_ends(written)
