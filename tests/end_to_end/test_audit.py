@@ -102,6 +102,8 @@ def test_each_sample_gets_the_documented_answer_and_fixes_that_hold(name: str, t
     assert result["unfixed"] == []
     for number, fix in enumerate(result["fixes"]):
         options = ("--seed", "100", "--seeds", "1", *expected.get("options", ()))
+        if "power-loss-everywhere" in fix["cost"]["duplicates"]:
+            options += ("--accept", "flaw:snapshot-keeps-one-batch")
         assert audit_patched(name, tmp_path / f"fix-{number}", fix, *options)[0] == 0
 
 

@@ -74,6 +74,6 @@ def test_further_probe_proves_the_outage_of_a_shard_beyond_the_first_ones():
 @pytest.mark.parametrize(("killed", "stops"), [("n1", False), ("n1+n2", True)])
 def test_ring_with_more_sets_of_replicas_than_probes(tmp_path, killed, stops):
     kill = {"at_ms": 1000, "kind": "kill", "selector": killed, "duration_ms": 8000}
-    options = "--system quorum --nodes 9 --workload write-once --time-limit 11 --rate 30"
+    options = "--system quorum --nodes 9 --workload write-once --time-limit 25 --rate 30"
     writes = run(tmp_path, options, kill)["impact"]["writes"]
     assert (writes["longest_s"] > 5, writes["longest_at_most_s"] > 1) == (stops, stops)

@@ -43,12 +43,14 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
     """The failures whose availability was measured both before and after the change."""
     impacts: dict[str, tuple[Impact, Impact]] = {}
     """The measures of each failure, before and after the change."""
+    duplicates: tuple[str, ...] = ()
+    """The failures whose runs duplicated records only after the change."""
 
 
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
     """A change of settings that was verified to prevent a data loss. It includes the changes for all
     failures that the configuration must tolerate. Applying this fix alone therefore passes the audit,
-    unless some loss cannot be fixed.
+    unless some loss cannot be fixed, or the change exposes a known flaw, as `cost.duplicates` shows.
     """
 
     prevents: tuple[str, ...]
@@ -84,9 +86,13 @@ def add_advice(fix: Fix, advice: Advice, diffs: Sequence[Patch]) -> Fix:
     runs, lossy = sum(cell.runs for cell in cells), sum(cell.found for cell in cells)
     outcomes = [f"{runs - lossy} of {format_count(runs, 'run')} lost no data"] * bool(runs)
     outcomes += _describe_limit_tests(fix.limits)
+    # Without this, duplicates of the records that now survive would first appear in the next audit.
+    repeats = f", but records were duplicated under {', '.join(fix.cost.duplicates)}" * bool(
+        fix.cost.duplicates
+    )
     if outcomes:
         where = f"in a new cluster on {real}" if real else "in simulation"
-        advice = mark_simulated(advice, where, " and ".join(outcomes))
+        advice = mark_simulated(advice, where, " and ".join(outcomes) + repeats)
     return msgspec.structs.replace(
         fix,
         advice=advice,
@@ -264,7 +270,7 @@ class FixSearch:
             rows=tuple(
                 _without_run_links(row, keep=LOSSES if row.failure in prevents else ()) for row in rows
             ),
-            cost=compute_availability_lost_by_fix([self._rows[row.failure] for row in rows], rows),
+            cost=compute_cost([self._rows[row.failure] for row in rows], rows),
         )
         return _advise(fix, self._subject)
 
@@ -423,10 +429,8 @@ def _without_run_links(row: Row, keep: Collection[str]) -> Row:
     return msgspec.structs.replace(row, cells=cells)
 
 
-def compute_availability_lost_by_fix(before: Sequence[Row], after: Sequence[Row]) -> Cost:
-    """Return the availability that a fix costs, by comparing the audit results for the same failures
-    before and after the fix.
-    """
+def compute_cost(before: Sequence[Row], after: Sequence[Row]) -> Cost:
+    """Return what a fix costs, by comparing the results of the same failures before and after it."""
     states = [
         (old.failure, old.cells["unavailable"].state, new.cells["unavailable"].state)
         for old, new in zip(before, after, strict=True)
@@ -446,6 +450,11 @@ def compute_availability_lost_by_fix(before: Sequence[Row], after: Sequence[Row]
             for old, new in zip(before, after, strict=True)
             if old.impact and new.impact
         },
+        duplicates=tuple(
+            old.failure
+            for old, new in zip(before, after, strict=True)
+            if new.shows("duplicated") and not old.shows("duplicated")
+        ),
     )
 
 

@@ -13,7 +13,7 @@ from ....api.failures import FLAW, is_accepted
 from ....api.results import Verdict
 from ..advice_table import collect_change
 from .failures import ScenarioGroup
-from .fixes import Fix, add_advice, compute_availability_lost_by_fix
+from .fixes import Fix, add_advice, compute_cost
 from .flaws import Flaw, FlawTest
 from .rows import Row, State, build_result_row_for_failure
 from .runner import Runner, Trial
@@ -131,6 +131,6 @@ def _verify(
         patches=(),
         requirements=(),
         rows=(row,),
-        cost=compute_availability_lost_by_fix([before], [row]),
+        cost=compute_cost([before], [row]),
     )
     return [add_advice(fix, flaw.advice, ())]

@@ -23,7 +23,7 @@ SCENARIO = Scenario(
     time_limit_ms=1,
     rate=1,
     clients=1,
-    harms={"lost-write": "lost"},
+    harms={"lost-write": "lost", "duplicate": "duplicated"},
     outage=0,
 )
 
@@ -114,6 +114,21 @@ def test_a_loss_without_a_fix_does_not_hide_the_fix_of_another() -> None:
     (fix,) = RuledSystem({"power": [{"e"}], "disk": []}).find_fixes("power", "disk")
     assert (fix.prevents, fix.change) == (("power",), {"e": "on"})
     assert fix.cost.unavailable == ("power", "disk")
+
+
+@pytest.mark.parametrize(("before", "after"), [(False, True), (True, True), (False, False)])
+def test_a_fix_names_the_duplicates_that_it_causes(before, after) -> None:
+    class Duplicating(RuledSystem):
+        def observe(self, failure, seed):
+            run = super().observe(failure, seed)
+            if after if failure.cluster.settings else before:
+                run.harms["duplicated"] = "x"
+            return run
+
+    (fix,) = Duplicating({"power": [{"a"}]}).find_fixes("power")
+    is_new = after and not before
+    assert fix.cost.duplicates == ("power",) * is_new
+    assert ("duplicated under power" in fix.advice.verified) == is_new
 
 
 @pytest.mark.parametrize(
