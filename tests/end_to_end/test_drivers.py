@@ -47,7 +47,8 @@ def test_template_reaches_a_verdict(tmp_path, language):
     command = advice.splitlines()[-1].strip().removeprefix("chaos ")
     if shutil.which(shlex.split(command)[-1].split()[0]) is None:
         pytest.skip(f"{language} is not installed")
-    code, output = chaos(tmp_path, command)
+    # With an empty cache and several tests on each core, `go run` needs more than the default.
+    code, output = chaos(tmp_path, command, "--set", "driver.start.timeout.ms=300000")
     assert code == 0, output
 
 
