@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from pathlib import Path
 
+from .api.frozen_heap import freeze_heap
 from .api.text.masking import mask_registered_secrets
 
 NAME = "clients.log"
@@ -79,20 +80,17 @@ def capture_client_log(folder: Path | None) -> Iterator[ClientLog | None]:
     discard the messages.
     """
     root = logging.getLogger()
-    frozen = gc.get_freeze_count() > 0
-    gc.freeze()
     handler: logging.Handler = logging.NullHandler() if folder is None else ClientLog(folder / NAME)
     before = root.handlers
     root.handlers = [handler]
     logging.captureWarnings(True)
-    try:
-        yield handler if isinstance(handler, ClientLog) else None
-    finally:
-        # Killed clients log warnings when they are garbage-collected, so collect them while the handler is
-        # installed. Objects from before the run are frozen and not scanned.
-        gc.collect()
-        if not frozen:
-            gc.unfreeze()
-        logging.captureWarnings(False)
-        root.handlers = before
-        handler.close()
+    with freeze_heap():
+        try:
+            yield handler if isinstance(handler, ClientLog) else None
+        finally:
+            # Killed clients log warnings when they are garbage-collected, so collect them while the handler
+            # is installed. Objects from before the run are frozen and not scanned.
+            gc.collect()
+            logging.captureWarnings(False)
+            root.handlers = before
+            handler.close()

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from ..api.frozen_heap import freeze_heap
 from .choices import Choices
 from .clock import EPOCH_NS, SimWallClock
 from .disk import SimDisk
@@ -169,17 +170,15 @@ class World:
         """Disable automatic garbage collection and freeze existing objects, so that collection is
         deterministic.
         """
-        was_enabled, frozen = gc.isenabled(), gc.get_freeze_count() > 0
+        was_enabled = gc.isenabled()
         gc.disable()
-        gc.freeze()
         hooks = sys.get_asyncgen_hooks()
         sys.set_asyncgen_hooks(firstiter=None, finalizer=self._close_abandoned_async_generator)
         try:
-            yield
+            with freeze_heap():
+                yield
         finally:
             sys.set_asyncgen_hooks(*hooks)
-            if not frozen:
-                gc.unfreeze()
             if was_enabled:
                 gc.enable()
 

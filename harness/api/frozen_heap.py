@@ -1,0 +1,23 @@
+"""Hides the objects that exist before a run from the garbage collector."""
+
+import gc
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+_depth = 0
+
+
+@contextmanager
+def freeze_heap() -> Iterator[None]:
+    """Freeze all existing objects. They are unfrozen afterwards, unless some were already frozen."""
+    global _depth
+    # The count visits every frozen object, which would take 2% of a short run.
+    was_frozen = _depth > 0 or gc.get_freeze_count() > 0
+    gc.freeze()
+    _depth += 1
+    try:
+        yield
+    finally:
+        _depth -= 1
+        if not was_frozen:
+            gc.unfreeze()
