@@ -15,6 +15,7 @@ from chaos_harness.harness.tools.client_suite.guarantees import GUARANTEES
 pytestmark = pytest.mark.real
 AFFECTED_BY = {
     "acks": {"recovery"},
+    "idempotence": {"recovery"},
     "fencing": {"atomicity"},
     "group-fencing": {"atomicity"},
     "recovery": {"failures", "failover"},
@@ -22,7 +23,7 @@ AFFECTED_BY = {
     "transaction-recovery": {"atomicity"},
     "group-recovery": {"rebalances"},
 }
-"""The bugs of other guarantees that a run can meet. The guide says why."""
+"""The bugs of other guarantees that a run can meet, as it meets `recovery` whenever a send times out."""
 
 
 @pytest.mark.parametrize(

@@ -25,6 +25,7 @@ from ...api.probes import PROBE_INTERVAL
 from ...api.results import Verdict
 from ...api.schedule import Condition, Fault, Schedule
 from ...api.spec import Spec
+from ...api.untested import RISK
 from ...drivers.kafka import PRODUCER_SAFETY
 from ...run.outcome import Outcome
 
@@ -377,6 +378,8 @@ def build_spec(
         schedule=Schedule((*first, *guarantee.faults[1:])) if guarantee.faults else None,
         driver=driver,
         hunt=True,
+        # The library is under test, not the settings. Otherwise `chaos check` would doubt a run that passed.
+        accept=(f"{RISK}:*",),
     )
 
 
