@@ -270,10 +270,19 @@ def _remove_leftover_resources(as_json: bool) -> int:
     removed: list[str] = []
     failed: list[str] = []
     kept: dict[str, int] = {}
+    refused: list[Leftover] = []
     for leftover in _find_leftover_resources():
         if leftover.in_use:
             kept[leftover.run] = kept.get(leftover.run, 0) + 1
             continue
+        try:
+            leftover.remove()
+        except OSError, UserError:
+            refused.append(leftover)
+        else:
+            removed.append(leftover.what)
+    # A later resource may have held an earlier one, as a container holds its image.
+    for leftover in refused:
         try:
             leftover.remove()
         except (OSError, UserError) as error:

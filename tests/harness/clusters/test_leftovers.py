@@ -8,8 +8,15 @@ import time
 import msgspec
 import pytest
 
-from chaos_harness.harness.clusters.leftovers import NAMESPACE, RULE, find_local_resources_of_all_runs
+from chaos_harness.harness.cli import doctor
+from chaos_harness.harness.clusters.leftovers import (
+    NAMESPACE,
+    RULE,
+    Leftover,
+    find_local_resources_of_all_runs,
+)
 from chaos_harness.harness.clusters.run_id import RUN_ID_VARIABLE, new_run_id
+from tests.command_line import invoke
 
 SLEEP = [sys.executable, "-c", "import time; time.sleep(60)"]
 
@@ -67,3 +74,21 @@ def test_namespaces_and_rules_identify_their_run() -> None:
     rule = RULE.search(f'-A INPUT -s 10.0.0.1/32 -m comment --comment "chaos:{run}" -j DROP')
     assert rule is not None
     assert rule[1] == run
+
+
+@pytest.mark.parametrize(("is_held_for_good", "code"), [(False, 0), (True, 2)])
+def test_a_resource_that_a_later_one_holds_is_removed_too(monkeypatch, is_held_for_good, code):
+    present = ["image", "container"]
+
+    def remove_image():
+        if is_held_for_good or "container" in present:
+            raise OSError("it is in use")
+        present.remove("image")
+
+    found = [
+        Leftover("image", "", remove_image, shared=True),
+        Leftover("container", "", lambda: present.remove("container"), shared=True),
+    ]
+    monkeypatch.setattr(doctor, "_find_leftover_resources", lambda: found)
+    assert invoke("doctor", "--clean").exit_code == code
+    assert present == ["image"] * is_held_for_good

@@ -233,7 +233,8 @@ def test_nothing_remains_after_a_signal(ledger, engine, number):
         process.send_signal(number)
     if number == signal.SIGKILL:
         assert list_leftovers(engine, process.pid)
-        assert invoke("doctor", "--clean").exit_code == 0
+        cleaned = invoke("doctor", "--clean")
+        assert cleaned.exit_code == 0, cleaned.output
     else:
         assert process.returncode == 130
     assert list_leftovers(engine, process.pid) == []
