@@ -469,3 +469,8 @@ def test_a_lock_that_answers_ok_is_not_given_by_nothing(options: dict[str, str])
 def test_a_history_of_no_program_is_none_of_its_checkers() -> None:
     with pytest.raises(UserError, match="pass the directory of such a run"):
         chaos_harness.check(done("write", 1), checker="program")
+
+
+def test_an_offset_is_not_taken_for_a_value_that_was_written_as_text() -> None:
+    name = "histories/compaction/duplicate--two-keys-have-the-same-value.valid.jsonl"
+    assert str(chaos_harness.check(Path(__file__).parent / name, checker="compaction").verdict) == "valid"

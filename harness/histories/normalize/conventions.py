@@ -90,7 +90,7 @@ def normalize_history(
     columns = values.copy_written_values(columns, dialect)
     warning = None
     if not strict_types:
-        has_offsets = any(map(_is_kafka_send_or_poll_operation, ops))
+        has_offsets = any(map(_uses_offsets, ops))
         columns, warning = values.coerce_numbers(columns, dialect, initial, has_offsets=has_offsets)
     ops = values.apply_changes(ops, before, columns)
     if initial is not None and "write" in known.values():
@@ -246,12 +246,16 @@ def _keyless_steps(txn: Op) -> list[list[Any]]:
     return [[f, value] for f, _, value in txn.value or ()]
 
 
-def _is_kafka_send_or_poll_operation(op: Op) -> bool:
-    """Return True if the operation sends to or polls a Kafka-like log. Its results then contain offsets,
-    which are numbers that no client wrote.
+def _uses_offsets(op: Op) -> bool:
+    """Return True if the operation uses a Kafka-like log. Results then contain offsets, which are numbers
+    that no client wrote.
     """
-    return op.f in ("send", "poll") or (
-        op.f == "txn"
-        and isinstance(op.value, list)
-        and any(isinstance(step, list) and step[:1] in (["send"], ["poll"]) for step in op.value)
+    return (
+        op.f in ("send", "poll")
+        or "offset" in op.extra
+        or (
+            op.f == "txn"
+            and isinstance(op.value, list)
+            and any(isinstance(step, list) and step[:1] in (["send"], ["poll"]) for step in op.value)
+        )
     )
