@@ -3,6 +3,7 @@ that it breaks.
 """
 
 import sys
+import time
 import uuid
 from pathlib import Path
 
@@ -37,12 +38,15 @@ class Broken(Driver):
     def produce(self, producer, records, interval_ms):
         # Without idempotence, librdkafka keeps the order only if it gets one record at a time.
         is_serial = "ordering" not in BUGS and self.config["enable.idempotence"] == "false"
-        outcomes = []
+        outcomes, started = [], time.monotonic()
         for batch in [[record] for record in records] if is_serial else [records]:
             outcomes += super().produce(producer, batch, interval_ms)
         if ("transaction-recovery" if "transactional.id" in self.config else "recovery") in BUGS:
             self.failure = self.failure or next((each for each in outcomes if each["type"] != "ok"), None)
             outcomes = [self.failure or outcome for outcome in outcomes]
+            # Whether an outage makes a transaction's send time out or only wait is a matter of chance.
+            if "transactional.id" in self.config and time.monotonic() - started > 4:
+                self.failure = self.failure or {"type": "info", "error": "timed out"}
         if "failures" in BUGS:
             return [
                 each | {"type": "ok"} if "TOO_LARGE" in each.get("error", "") else each for each in outcomes
