@@ -34,7 +34,7 @@ TABLE = tomllib.loads((HERE / "tests.toml").read_text())
 SOURCES = ("harness", "systems", "nemeses", "checkers", "workloads", "reports", "src")
 SEEDS, DECISIVE = 5, 3
 VERDICTS = ("valid", "invalid", "unknown", "passed", "failed")
-BAD_INPUT = 2
+BAD_INPUT, UNKNOWN = 2, 3
 CRASH = -1
 """Stands for the exit code of a command that printed a traceback."""
 PRINT_HAZARDS = """
@@ -75,7 +75,9 @@ class Version:
             self._results[key] = self._execute(test, seed)
             with self._file.open("a") as file:
                 print(json.dumps([key, *self._results[key]]), file=file)
-        return self._results[key]
+        code, line = self._results[key]
+        # A gate is compared by what it finds. A miss was `valid` before 0.17, and is now `unknown`.
+        return (0 if test.kind == "gate" and code == UNKNOWN else code), line
 
     def _execute(self, test: Test, seed: int) -> tuple[int, str]:
         assert self._server.stdin and self._server.stdout
