@@ -1,7 +1,7 @@
 """Conversion of the `exactly-once` checker's findings into explained anomalies."""
 
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from typing import Any
 
 from ...harness.api.checker import CheckContext
 from ...harness.api.history.ops import Op
@@ -48,6 +48,13 @@ def explain_findings(
             return None
         return len(final.values) + final.log_start, "inputs"
 
+    duplicated_at = _date_duplicates(seen, transfers, outputs, findings)
+
+    def find_proof_time(finding: AnomalyInstance, ops: list[Op]) -> int | None:
+        if finding.name == "offset-regression":
+            return max(op.time for op in ops)
+        return duplicated_at.get(finding.partition) if finding.name == "eos-duplicate" else None
+
     return group_findings_into_anomalies(
         seen.history,
         findings,
@@ -56,35 +63,44 @@ def explain_findings(
             FindingContext(place, transfers, outputs, finding, ops)
         ),
         faults=place.faults,
-        find_proof_time=partial(_find_proof_time, seen, outputs),
+        find_proof_time=find_proof_time,
         out_of=count_input_records_in_partition,
     )
 
 
-def _find_proof_time(
-    seen: Observations, outputs: Outputs, finding: AnomalyInstance, ops: list[Op]
-) -> int | None:
-    """Return when a regression was seen, or when an input was first known to have two committed outputs."""
-    if finding.name == "offset-regression":
-        return max(op.time for op in ops)
-    if finding.name != "eos-duplicate":
-        return None
-    proofs = [max(op.time for op in ops)] if sum(op.type == "ok" for op in ops) > 1 else []
+def _date_duplicates(
+    seen: Observations, transfers: Transfers, outputs: Outputs, findings: Sequence[AnomalyInstance]
+) -> dict[str, int]:
+    """Return for each input partition when any of its inputs was first known to have two committed outputs.
+
+    The anomaly stands for all of them, so a fault that followed the first proof does not explain it.
+    """
+    duplicates = [finding for finding in findings if finding.name == "eos-duplicate"]
+    places = {(name, at) for finding in duplicates for name, at, _ in finding.detail["outputs"]}
     # A zombie's commit is never confirmed. Without the reads, a later power loss would excuse its duplicate.
-    if outputs.read_committed:
-        reads = (_find_first_read(seen, outputs, (name, at)) for name, at, _ in finding.detail["outputs"])
-        proofs += sorted(time for time in reads if time is not None)[1:2]
-    return min(proofs, default=None)
+    known = list(_list_reads(seen, outputs, places)) if outputs.read_committed else []
+    for place in places:
+        transaction = transfers.transactions.get(outputs.at[place].txn)
+        if transaction and transaction.fate == "committed":
+            known.append((seen.operations[transaction.operation].end, place))
+    first = {place: time for time, place in sorted((x for x in known if x[0] is not None), reverse=True)}
+
+    proven: dict[str, int] = {}
+    for finding in duplicates:
+        times = sorted(first[name, at] for name, at, _ in finding.detail["outputs"] if (name, at) in first)
+        if len(times) > 1:
+            proven[finding.partition] = min(times[1], proven.get(finding.partition, times[1]))
+    return proven
 
 
-def _find_first_read(seen: Observations, outputs: Outputs, place: Place) -> int | None:
-    """Return when an output was first read as committed. Another record may have had its offset before."""
-    reads = seen.partitions[place[0]].reads
-    ends = (
-        seen.operations[position].end
-        for offset, value, position in zip(reads.offset, reads.value, reads.operation, strict=True)
-        if offset == place[1]
-        and position not in seen.uncommitted
-        and parse_output_record(value) == outputs.at[place]
-    )
-    return min((end for end in ends if end is not None), default=None)
+def _list_reads(seen: Observations, outputs: Outputs, places: Set[Place]) -> Iterator[tuple[Any, Place]]:
+    """Yield when these outputs were read as committed. Another record may have had their offsets before."""
+    for name in {name for name, _ in places}:
+        reads = seen.partitions[name].reads
+        for offset, value, position in zip(reads.offset, reads.value, reads.operation, strict=True):
+            if (
+                (name, offset) in places
+                and position not in seen.uncommitted
+                and parse_output_record(value) == outputs.at[name, offset]
+            ):
+                yield seen.operations[position].end, (name, offset)

@@ -193,10 +193,9 @@ def test_accepting_one_of_two_bugs_leaves_the_other_invalid(run, ended_run):
     assert check(["availability"], [crash, stall], [crash.signature]) == {"stall"}
 
 
-@pytest.mark.parametrize(
-    ("copies_read", "blame"), [(2, "server"), (1, "configuration"), (0, "configuration")]
-)
+@pytest.mark.parametrize(("copies_read", "blame"), [(2, "server"), (1, "server"), (0, "configuration")])
 def test_a_power_loss_explains_no_duplicate_that_a_consumer_had_read(copies_read, blame):
+    """The commit of the second copy was confirmed, so a read of the first one proves the duplicate."""
     name = "eos-duplicate--unknown-and-yet-committed-then-done-again.invalid.jsonl"
     ops = read_history(Path(__file__).parent / "histories" / "exactly-once" / name).ops
     final = next(op.index for op in ops if op.f == "final-read")
