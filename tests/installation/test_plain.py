@@ -12,6 +12,7 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tests.docs import example_change
 from tests.docs import test_readme as readme
 from tests.harness.tools.compose.conftest import engine as engine
 from tests.installation.conftest import ROOT
@@ -70,6 +71,8 @@ def plain(installed, tmp_path_factory):
 
     def run(command, directory):
         shutil.copytree(ROOT / "docs/examples", directory / "docs/examples")
+        if command == example_change.COMMAND:
+            example_change.check_out("faster", directory)
         variables = environment | {"XDG_CACHE_HOME": str(directory / "cache")}
         return subprocess.run(
             command, shell=True, cwd=directory, env=variables, capture_output=True, text=True
@@ -81,7 +84,7 @@ def plain(installed, tmp_path_factory):
 # pytest is the user's own, and the search of a program needs the extra `disk`.
 EXCLUDED = (*readme.NEED_A_SERVER, "pytest", "chaos explore")
 CODES = {
-    **{command: int(output.startswith("invalid")) for command, output in readme.SESSIONS.items()},
+    **{command: int(output.startswith(("invalid", "failed"))) for command, output in readme.SESSIONS.items()},
     **{
         c: code for c in readme.EXAMPLES for start, (code, _) in readme.RESULTS.items() if c.startswith(start)
     },

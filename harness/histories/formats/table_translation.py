@@ -2,6 +2,7 @@
 
 import contextlib
 import csv
+import mmap
 from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
 from itertools import batched
@@ -50,6 +51,10 @@ def translate_table(path: Path, *, dropped: Collection[str] = (), times: Collect
 
 def _iter_chunks(path: Path, dropped: Collection[str], times: Collection[str]) -> Iterator[bytes]:
     names, mark = read_column_names(path)
+    with path.open("rb") as raw, mmap.mmap(raw.fileno(), 0, access=mmap.ACCESS_READ) as content:
+        # In a dropped column, the block that a crash has zeroed would hide the rows that it replaced.
+        if content.find(b"\0") >= 0:
+            raise NeedsGeneralReader("it has zero bytes")
     kept = {name: place for place, name in enumerate(names) if name and name not in dropped}
     make_row = define_struct(dict.fromkeys(kept, (Any, None)))
     csv.field_size_limit(MAX_LINE_BYTES)
