@@ -43,7 +43,7 @@ REMEDIES = (
             "or increasing the setting that the reason names"
         ),
     ),
-    ("no-overlap", "a higher --rate, so that operations overlap the faults"),
+    ("no-overlap", "a higher --rate, or a longer --time-limit if a fault was slow to take effect"),
     ("no-fault-scheduled", "a longer --time-limit, so that there is time for faults"),
     (
         "no-fault-effective",

@@ -20,15 +20,16 @@ def run(
     backend: str = "local",
     timeout_s: float = 240,
     accept: tuple[str, ...] = (),
+    seconds: int = 12,
 ) -> tuple[int, str]:
-    """Twelve seconds with exactly these faults; settings are words `KEY=VALUE`.
+    """Run a test with exactly these faults; settings are words `KEY=VALUE`.
 
     `clients` 0: as many as the workload has.
     """
     schedule = folder / "faults.json"
     schedule.write_bytes(msgspec.json.encode(Schedule(faults, timeouts="short")))
-    words = ["test", "--system", system, "--workload", workload, "--on", backend, "--time-limit", "12"]
-    words += ["--nodes", str(nodes)]
+    words = ["test", "--system", system, "--workload", workload, "--on", backend]
+    words += ["--time-limit", str(seconds), "--nodes", str(nodes)]
     words += ["--clients", str(clients)] if clients else []
     words += [word for setting in settings.split() for word in ("--set", setting)]
     words += [word for name in accept for word in ("--accept", name)]

@@ -144,7 +144,9 @@ def test_invalid_settings_are_rejected(nodes: int, settings: dict[str, Any], mes
 @pytest.mark.timeout(600)
 def test_every_replica_has_the_whole_log_after_a_server_is_replaced(tmp_path: Path) -> None:
     fault = Fault(at_ms=2_000, kind="replace", selector="leader(nats)", duration_ms=6_000)
-    code, output = run(tmp_path, "nats", "log", fault, settings="spares=1 final.reads=leaders", timeout_s=590)
+    settings = "spares=1 final.reads=leaders"
+    # On a busy machine, the replacement alone takes 15 s.
+    code, output = run(tmp_path, "nats", "log", fault, settings=settings, timeout_s=590, seconds=30)
     assert code == 0, output
     assert "n1, n2, n3, each as the leader" in (tmp_path / "latest/report.html").read_text()
 
