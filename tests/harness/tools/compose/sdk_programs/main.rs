@@ -1,7 +1,7 @@
 // Usage: program pass|fail|kill MESSAGE. With kill, the process dies right after its assertion has failed.
 use antithesis_sdk::assert::{assert_raw, AssertType};
 
-extern "C" {
+unsafe extern "C" {
     fn raise(signal: i32) -> i32;
 }
 
