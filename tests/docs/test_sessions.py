@@ -13,11 +13,14 @@ from chaos_harness.harness.cli import group
 from tests.docs import sessions
 from tests.docs.sessions import DOCS, MANUAL
 
+STARTS_SERVERS = re.compile(r"^\$ .*(--on local|--system \S+\.(py|toml)|chaos client)", re.MULTILINE)
+
 
 def list_cases():
     for page in MANUAL:
         if "```console\n" in (text := page.read_text()):
-            marks = [pytest.mark.real, pytest.mark.heavy] if sessions.list_needs(text) else []
+            marks = [pytest.mark.real] if STARTS_SERVERS.search(text) else []
+            marks += [pytest.mark.real, pytest.mark.heavy] if sessions.list_needs(text) else []
             yield pytest.param(page, marks=marks, id=str(page.relative_to(DOCS)))
 
 

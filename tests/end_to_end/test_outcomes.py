@@ -23,7 +23,7 @@ LOSSY = {**STORE, "schedule": "power.json", "set": NEVER_SYNCED}
 FAULTS = {
     "pause.json": {"at_ms": 200, "kind": "pause", "selector": "all", "duration_ms": 1800},
     "power.json": {"at_ms": 1500, "kind": "power", "selector": "all", "duration_ms": 300},
-    "endless.json": {"at_ms": 1500, "kind": "pause", "selector": "all", "duration_ms": 9000},
+    "long.json": {"at_ms": 1500, "kind": "pause", "selector": "all", "duration_ms": 9000},
 }
 CODES = {"passed": 0, "failed": 1, "unknown": 3}
 
@@ -52,8 +52,9 @@ KINDS = {
     ),
     "too little": Kind({**STORE, "rate": 1, "clients": 1}, "unknown", "unknown: ", "unknown"),
     "unreached": Kind({**STORE, "sometimes": ["ring-joined"]}, "unknown", "unknown: ", "unknown"),
+    # The probes bound this outage between 9.0 and 9.6 s.
     "open limit": Kind(
-        {**STORE, "schedule": "endless.json", "max-outage": 60}, "unknown", "unknown: ", "unknown"
+        {**STORE, "schedule": "long.json", "max-outage": "9.2s"}, "unknown", "unknown: ", "unknown"
     ),
 }
 
@@ -91,7 +92,7 @@ def read_pytest(call, *arguments, **options):
 
 
 @pytest.mark.long
-@pytest.mark.filterwarnings("ignore:max-outage is 60 s")
+@pytest.mark.filterwarnings("ignore:max-outage is 9.2 s")
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("name", KINDS)
 def test_all_front_ends_show_the_outcome(name, chaos):
