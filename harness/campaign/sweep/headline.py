@@ -76,8 +76,14 @@ class Headline:
                 return self._describe_losses(partly, loss)
 
         if first.worst.harm is Harm.ANOMALY and not first.is_shared and (free := self._list_free(first)):
+            # A row that only trades this anomaly for another must not be named beside one that has neither.
+            names = [first.worst.subject]
+            for other in (each for each in self._clear if each.worst.harm is Harm.ANOMALY):
+                fewer = [row for row in free if row in self._list_free(other)]
+                if 0 < len(fewer) < len(free):
+                    free, names = fewer, [*names, other.worst.subject]
             verb = "avoid" + ("s" if self._columns.is_singular(free) else "")
-            start = f"only {self._columns.name(free)} {verb} {name_anomalies([first.worst.subject])}"
+            start = f"only {self._columns.name(free)} {verb} {name_anomalies([*dict.fromkeys(names)])}"
             cost = self._describe_cost(free) or self._claim(first)
             return f"{start}; {cost}; {self._describe_safety()}"
         decisive = sorted((each.decisive for each in self._outcomes if each.decisive), key=rank)

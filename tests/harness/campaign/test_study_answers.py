@@ -193,6 +193,12 @@ def test_the_first_line_names_the_configuration_without_an_anomaly():
     )
 
 
+def test_the_first_line_does_not_recommend_one_anomaly_instead_of_another():
+    answer = compare(killed=[show("duplicate"), show("failed-check"), struck()]).answer
+    assert answer.startswith("only x=3 avoids the anomalies ")
+    assert compare(killed=[show("duplicate"), struck(), struck()]).answer.startswith("only x=2 or 3 avoid")
+
+
 def test_a_loss_that_all_rows_share_is_listed_and_hides_no_hazard():
     hazard = UnshownHazard(settings=("x=1",), anomalies=("lost-write",))
     held = struck(21, until_healed=True, not_shown=(hazard,))
