@@ -1,6 +1,5 @@
 """Runs of programs that we did not write, through the command line."""
 
-import json
 from pathlib import Path
 
 import msgspec
@@ -39,20 +38,8 @@ def run(
 def anomalies(folder: Path) -> list[str]:
     """Their names, each once."""
     text = sorted(folder.glob("*/result.json"))[-1].read_text()
-    names: dict[str, None] = {}
-
-    def walk(value: object) -> None:
-        if isinstance(value, dict):
-            for anomaly in value.get("anomalies") or ():
-                names[anomaly["name"]] = None
-            for inner in value.values():
-                walk(inner)
-        elif isinstance(value, list):
-            for inner in value:
-                walk(inner)
-
-    walk(json.loads(text))
-    return list(names)
+    results = msgspec.json.decode(text)["results"]
+    return list(dict.fromkeys(anomaly["name"] for result in results for anomaly in result["anomalies"]))
 
 
 def cut_off(selector: str, duration_ms: int = 6_000) -> Fault:
