@@ -55,7 +55,8 @@ def _flatten(tree: Tree, key: tuple[str, ...] = ()) -> Iterator[Item]:
                 yield from _flatten(member, (*key, name))
     elif members:
         texts = [each.text for each in members]
-        yield _make_item(key, ",".join(texts if key and key[-1] in _ORDERED else sorted(texts)), tree)
+        key = key or ("list",)  # The whole document can be such a list, and every item needs a name.
+        yield _make_item(key, ",".join(texts if key[-1] in _ORDERED else sorted(texts)), tree)
     elif key:
         yield _make_item(key, "" if tree.is_mapping else tree.text, tree)
 

@@ -142,6 +142,11 @@ def test_any_text_can_be_compared(parts, is_code):
     assert compare(path, text, text) == []
 
 
+def test_a_deployment_file_can_be_a_list_of_scalars():
+    assert compare("kafka.yaml", "- a\n- b\n", "- b\n- a\n") == []
+    assert compare("kafka.yaml", "- a\n", "- b\n") != []
+
+
 def test_documentation_tests_and_vendored_files_are_skipped():
     skipped = [
         "README.md",
