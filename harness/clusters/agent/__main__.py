@@ -54,7 +54,7 @@ def main(kind: str, folder: str, run: str, sudo: str = "") -> None:
         # These run in reverse order, so the ports stay closed until the node is dead.
         for undo in (
             wires.lift_restrictions,
-            program.kill_and_release_resources,
+            lambda: program.kill_and_release_resources(waits_for_all=True),
             clock.restore_true_time_and_time_sync,
             wires.remove_all_network_faults,
         ):

@@ -218,13 +218,17 @@ class NodeProcess:
             await self.on_kill()
         self.kill_and_release_resources()
 
-    def kill_and_release_resources(self) -> None:
-        """Kill the process if it is running and release its resources. Safe to call however the run ends."""
+    def kill_and_release_resources(self, *, waits_for_all: bool = False) -> None:
+        """Kill the process if it is running and release its resources. Safe to call however the run ends.
+
+        With `waits_for_all`, its descendants have also closed their ports when this returns.
+        """
         if self._process is None:
             return
-        if self.running:
-            signal_process_tree(self.pid, signal.SIGKILL)
+        killed = signal_process_tree(self.pid, signal.SIGKILL) if self.running else []
         self._process.wait()
+        if waits_for_all:
+            wait_for_processes_to_exit(killed)
         if self._process.stdin is not None:
             with contextlib.suppress(OSError):
                 self._process.stdin.close()
