@@ -30,7 +30,7 @@ from ....harness.api.errors import UserError
 from ....harness.api.node import Address
 from ....harness.api.probes import is_probe
 from ....harness.api.sites import CLIENT_RACK
-from . import kip890, metadata_backoff, open_transactions, reconnect_backoff
+from . import kip890, open_transactions, reconnect_backoff
 from .admin import find_consumer_groups_reading_topics, poll_assignments
 from .compiled_schemas import install_codecs
 from .consumer import AiokafkaConsumer
@@ -40,6 +40,7 @@ from .features import TooFewPartitions
 from .fetch_limits import vary_fetch_limits
 from .join_timeout import extend_join_timeout
 from .least_loaded import prefer_least_loaded
+from .metadata_backoff import add_metadata_backoff
 from .node_order import make_broker_order_deterministic
 from .outcomes import translate_aiokafka_errors
 from .pipelining import Backoff, DeliveryLimits
@@ -78,7 +79,7 @@ class AiokafkaLog:
         names by id.
         """
         make_broker_order_deterministic()
-        metadata_backoff.add_metadata_backoff()
+        add_metadata_backoff()
         install_codecs()
         report_impossible_replies()
         trace_exchanges()
@@ -306,12 +307,10 @@ class AiokafkaLog:
         # The workload replaces a client after a timeout, whereas a probe has to recover by itself.
         if is_probe(self._host):
             prefer_least_loaded(client)
-            metadata_backoff.set_backoff(client, metadata_backoff.PROBE_BACKOFF_S)
         # A probe does not back off, because its delay would count as part of the cluster's outage.
         elif max_ms := self._config[MAX_RECONNECT_BACKOFF]:
             backoff = Backoff(reconnect_backoff.FIRST_S, max_ms / 1000, random.Random(self._host))
             reconnect_backoff.add_reconnect_backoff(client, backoff)
-            metadata_backoff.set_backoff(client, metadata_backoff.PATIENT_BACKOFF_S)
 
     def _create_library_consumer(self, **options: Any) -> Any:
         if self._plain:

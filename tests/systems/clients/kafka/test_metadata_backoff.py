@@ -9,8 +9,7 @@ from aiokafka.client import AIOKafkaClient
 from chaos_harness.systems.clients.kafka import metadata_backoff
 
 
-@pytest.mark.parametrize(("own_s", "end_s"), [(None, 10), (0.25, 50)])
-def test_only_a_loop_is_slowed_down(monkeypatch: pytest.MonkeyPatch, own_s, end_s) -> None:
+def test_only_a_loop_is_slowed_down(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s, times = 0.0, []
 
     async def sleep(seconds: float) -> None:
@@ -22,8 +21,6 @@ def test_only_a_loop_is_slowed_down(monkeypatch: pytest.MonkeyPatch, own_s, end_
 
     async def loop() -> None:
         client = AIOKafkaClient(bootstrap_servers="unused")
-        if own_s:
-            metadata_backoff.set_backoff(client, own_s)
         with monkeypatch.context() as patch:
             patch.setattr(asyncio.get_running_loop(), "time", lambda: now_s)
             patch.setattr(asyncio, "sleep", sleep)
@@ -33,4 +30,4 @@ def test_only_a_loop_is_slowed_down(monkeypatch: pytest.MonkeyPatch, own_s, end_
 
     metadata_backoff.add_metadata_backoff()
     asyncio.run(loop())
-    assert (times[48], times[-1]) == (0, pytest.approx(end_s))
+    assert (times[48], times[-1]) == (0, pytest.approx(10))
