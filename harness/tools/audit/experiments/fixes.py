@@ -87,9 +87,8 @@ def add_advice(fix: Fix, advice: Advice, diffs: Sequence[Patch]) -> Fix:
     outcomes = [f"{runs - lossy} of {format_count(runs, 'run')} lost no data"] * bool(runs)
     outcomes += _describe_limit_tests(fix.limits)
     # Without this, duplicates of the records that now survive would first appear in the next audit.
-    repeats = f", but records were duplicated under {', '.join(fix.cost.duplicates)}" * bool(
-        fix.cost.duplicates
-    )
+    failures = ", ".join(fix.cost.duplicates)
+    repeats = f", but records were duplicated under {failures}" if failures else ""
     if outcomes:
         where = f"in a new cluster on {real}" if real else "in simulation"
         advice = mark_simulated(advice, where, " and ".join(outcomes) + repeats)
