@@ -187,7 +187,8 @@ class SearchLoop[Record: msgspec.Struct]:
         return True
 
     def _fill(self, workers: Workers, slots: int) -> None:
-        while len(self._running) < slots and not self._budget.is_out_of_time:
+        # On a slow machine, planning can spend a short budget before the first job has started.
+        while len(self._running) < slots and not (self.most_jobs and self._budget.is_out_of_time):
             runs = self._strategy.runs + sum(each.task.is_run for each in self._running.values())
             task = self._strategy.propose(may_run=runs < (self._budget.max_runs or math.inf))
             if task is None:

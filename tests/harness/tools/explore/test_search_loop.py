@@ -78,6 +78,13 @@ def test_deadline_spares_the_first_run_and_then_starts_no_other():
     assert script.endings == ["finished"]
 
 
+def test_budget_that_is_spent_at_the_start_permits_only_the_first_run(tmp_path):
+    for _ in ("started", "resumed"):
+        script = Script("finish", "finish")
+        search(script, Budget(0), journal=tmp_path / "journal")
+        assert script.endings == ["finished"]
+
+
 @pytest.mark.parametrize(("behaviour", "ending"), [("wait", "stopped"), ("hang", "aborted")])
 def test_deadline_stops_a_job_and_then_aborts_it(behaviour, ending):
     script = Script("finish", behaviour, "finish")
