@@ -134,14 +134,13 @@ def words(most):
 
 
 @st.composite
-def outages(draw, start_s):
+def outages(draw, start_s, may_heal=True):
     slack_s = draw(st.none() | seconds(0, 4))
     if draw(st.booleans()):
         return Outage(longest_at_most_s=slack_s)
     length_s = draw(seconds(1, 300))
-    period = Period(
-        start_s, start_s + length_s, partial=draw(st.booleans()), until_healed=draw(st.booleans())
-    )
+    until_healed = may_heal and draw(st.booleans())
+    period = Period(start_s, start_s + length_s, partial=draw(st.booleans()), until_healed=until_healed)
     return Outage(
         length_s, length_s, (period,), longest_at_most_s=None if slack_s is None else length_s + slack_s
     )
@@ -163,13 +162,14 @@ latencies = st.lists(
 @st.composite
 def spans(draw, has_output, is_injected):
     start_s = draw(seconds(0, 1200))
+    stops = outages(start_s, may_heal=is_injected)  # A row without an injected fault has nothing to heal.
     return FaultSpan(
         start_s,
         start_s + draw(seconds(0, 90)),
         draw(words(8)) if is_injected else draw(st.sampled_from(["", "own"])),
-        writes=draw(st.none() | outages(start_s)),
-        reads=draw(outages(start_s)),
-        output=draw(outages(start_s)) if has_output else None,
+        writes=draw(st.none() | stops),
+        reads=draw(stops),
+        output=draw(stops) if has_output else None,
         latencies=draw(latencies),
         longest_wait=draw(st.none() | st.builds(LongestWait, st.just("send"), seconds(0, 20))),
     )
