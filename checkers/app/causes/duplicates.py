@@ -337,17 +337,19 @@ def _add_external(case: Case, entry: Entry, ledger: Ledger, books: Books) -> Non
 
 def measure_aborted_read(entry: Entry, books: Books) -> Case | None:
     """Return the facts about a stage that received a copy of its record from an aborted transaction."""
+    writers = {each.process for each in entry.writes}
     for write in books.writes.list_attempts(entry.input.id):
         copy = Input(entry.input.id, entry.input.key, write.event.partition, write.offset)
         for ledger in books.list_ledgers(copy.place)[:1] if write.visible_ns is None else ():
-            for fetch in [each for each in ledger.list_deliveries(copy) if not each.is_read_committed][:1]:
+            fetches = [each for each in ledger.list_deliveries(copy) if not each.is_read_committed]
+            # The first reader may have been killed before its output. Its successor then shows the cause.
+            for fetch in sorted(fetches, key=lambda each: each.process not in writers)[:1]:
                 case = books.open_case(ledger)
                 # A process may have a second consumer that only watches the topic.
                 is_only_reader = not any(
                     each.is_read_committed for each in ledger.fetches if each.process == fetch.process
                 )
-                is_writer = any(each.process == fetch.process for each in entry.writes)
-                case.add(read_aborted=True, writer_read_aborted=is_only_reader and is_writer)
+                case.add(read_aborted=True, writer_read_aborted=is_only_reader and fetch.process in writers)
                 case.add_write(write, f"{copy.id} is written in a transaction that does not commit")
                 case.add_delivery(fetch, copy)
                 for output in entry.writes:
