@@ -10,6 +10,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from chaos_harness.harness.api import registry
+from chaos_harness.harness.nodes.distributions.selection import locate_selected_installation
 from tests.harness.clusters.ssh_hosts import Hosts, ssh_hosts, what_is_missing
 
 pytestmark = [
@@ -78,6 +80,8 @@ def list_rules(hosts: Hosts) -> list[str]:
     ],
 )
 def test_only_the_run_reaches_its_servers(hosts: Hosts, tmp_path: Path, system: str, allows_outsider: bool):
+    # The hosts cannot download a server, but they share this machine's cache.
+    locate_selected_installation(registry.load("systems", system), {})
     settings = [f"ssh.inventory={hosts.inventory}", "ready.timeout.ms=400000", "setup.timeout.ms=200000"]
     settings += [f"server.allow={hosts.addresses[OUTSIDER]}"] * allows_outsider
     command = [CHAOS, "test", "--on", "ssh", "--system", system, "--nemesis", "none", "--time-limit", "300"]
