@@ -169,15 +169,16 @@ def _add_second_pass(
     is_below = start.committed is not None and start.committed > input.offset
     went_back = not is_below and commit is not None and commit.effective_ns <= start.asked_ns
     groups = books.find_new_group(input, start.time)
+    is_seek = _is_caused_by_seek(input, passes.second, written_ns, ledger)
     case.add(
         reprocessed=True,
         uncommitted=not is_below and not went_back,
         below_commit=is_below,
         went_back=went_back,
-        seek=start.reason == "seek",
+        seek=is_seek,
         returned=start.is_return and start.offset > 0,
         new_group=groups,
-        orderly=start.reason != "seek" and not follows_failure(entry, entry.writes, ledger, books),
+        orderly=not is_seek and not follows_failure(entry, entry.writes, ledger, books),
         lost_membership=_has_lost_membership(passes, ledger),
         last_before_commit=last is not None
         and last.offset == input.offset
@@ -208,6 +209,18 @@ def _add_second_pass(
             case.add_commit(last, input)
         case.clauses.append(f"its offset was not yet committed when {again}")
         _add_later_work(case, entry, passes, written_ns, ledger)
+
+
+def _is_caused_by_seek(input: Input, fetch: Fetch, written_ns: int, ledger: Ledger) -> bool:
+    """Return True if a record that had an output at `written_ns` was fetched again only because of a seek.
+
+    Some programs seek to the offset from which an assignment has just made them read. That seek is no cause.
+    """
+    starts = (each.start for each in ledger.list_deliveries(input, fetch.process))
+    return fetch.start.reason == "seek" and not any(
+        each.reason != "seek" and each.offset == fetch.start.offset and written_ns < each.time < fetch.time
+        for each in starts
+    )
 
 
 def _is_undone_by_other_member(input: Input, last: Commit, ledger: Ledger) -> bool:
