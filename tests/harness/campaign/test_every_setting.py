@@ -117,7 +117,9 @@ def test_a_study_of_the_setting_is_consistent(system, setting, tmp_path):
     for seconds in re.findall(r"for ([\d.]+) s", answer):
         assert any(abs(float(seconds) - float(shown)) <= 2 for shown in re.findall(r"\d+(?:\.\d)?", table))
     says_loss = r"(?<!neither )loses? (more )?(acknowledged writes|data)|^only .* loses nothing"
-    assert ("loses" in table) == bool(re.search(says_loss, answer))
-    if untested:
+    if not untested:
+        assert ("loses" in table) == bool(re.search(says_loss, answer))
+    else:
+        # A loss that both columns share says nothing about a setting that no run depends on.
         assert answer.startswith("not tested")
         assert all(left == right for _, left, right in result["table"][1:])

@@ -8,7 +8,7 @@ import pytest
 import chaos_harness
 from chaos_harness.harness.run.checking.result import RunResult
 from tests.seeds import seeds
-from tests.systems.app.causes.trials import assert_diagnosed, list_advice
+from tests.systems.app.causes.trials import assert_diagnosed, list_advice, list_causes
 
 pytestmark = pytest.mark.campaign
 AT_LEAST_ONCE = {"expect": "at-least-once"}
@@ -34,7 +34,6 @@ DEFECTS = {
     "reported_defects:case08": (AT_LEAST_ONCE, "starts-ahead"),  # IBMStreams/streamsx.kafka#107
     "reported_defects:case09": (TRANSACTION_EXPIRES, "never-rewound"),  # spring-projects/spring-kafka#1424
     "reported_defects:case10": (AT_LEAST_ONCE, "retry-overtaken"),  # dotnetcore/CAP#1078
-    "reported_defects:case11": ({}, "unfenced"),  # aio-libs/aiokafka#844
     "reported_defects:case12": (AT_LEAST_ONCE, "committed-first"),  # turbolytics/sql-flow#154
 }
 """Three more reports get no specific advice: spring-attic/spring-integration-kafka#189 (case01),
@@ -63,6 +62,14 @@ def simulate(program: str, seed: int, options: dict[str, Any]) -> RunResult:
 def test_a_defect_gets_its_own_advice(program: str) -> None:
     options, cause = DEFECTS[program]
     assert_diagnosed(simulate(program, 0, options), cause)
+
+
+def test_a_defect_with_two_mechanisms_gets_no_other_cause() -> None:
+    # aio-libs/aiokafka#844. A replaced instance commits, and so does one that keeps a batch in a rebalance.
+    # Only the former proves the cause, so it is a possibility if the latter makes most of the duplicates.
+    result = simulate("reported_defects:case11", 0, {})
+    assert "unfenced" in list_advice(result)
+    assert list_causes(result) <= {"unfenced"}
 
 
 @pytest.mark.parametrize("seed", seeds(5))
