@@ -46,6 +46,7 @@ STOPPING = {
     "quota.producer.default=50": "50 bytes a second are less than one request",
     "transaction.add.partitions=first": "the broker rejects writes to the other partitions",
     "auto.offset.reset=none": "a new group has no offset to start from",
+    "group.protocol=consumer": "while the group forms, a moved partition waits for its new owner's heartbeat",
 }
 """The values that stop the service by themselves, with their reasons."""
 UNLIMITED = 2**31 - 1
