@@ -69,8 +69,9 @@ def list_stored_figures(result, spec):
     if impact := result.get("impact"):
         spans = [impact, *impact.get("faults", ())]
         numbers += [last["end_s"] - first["start_s"] for first in spans for last in spans]
-        # The time by which an outage outlasted a fault.
-        healed = (each for each in values if isinstance(each, dict) and each.get("until_healed"))
+    # The time by which an outage outlasted a fault, in this run or in the one with the fix.
+    for impact in filter(None, (result.get("impact"), *(each.get("safe_impact") for each in anomalies))):
+        healed = (each for each in walk(impact) if isinstance(each, dict) and each.get("until_healed"))
         ends = [(each.get("longest") or [each["end_s"]])[-1] for each in healed if "end_s" in each]
         numbers += [end - fault["end_s"] for end in ends for fault in impact.get("faults", ())]
     for owner in (value for value in values if isinstance(value, dict) and "unobserved_s" in value):
