@@ -98,6 +98,8 @@ def starve_old_connections(call, batches):
 def repeat_record(call, batches):
     bodies = call.state.memory.setdefault(call.partition, {})
     bodies.update(batches)
+    if VICTIM - 1 not in bodies:  # The topic of a contract check has longer batches.
+        return batches
     return [b._replace(body=bodies[VICTIM - 1]) if b.offset == VICTIM else b for b in batches]
 
 
