@@ -2,7 +2,7 @@
 
 import msgspec
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from chaos_harness.harness.api import registry
@@ -44,7 +44,8 @@ def test_every_workload_with_measures_is_compared():
 
 @pytest.mark.parametrize("name", GENERATORS)
 @examples(100)
-@given(st.integers(0, 2**32))
+@given(seed=st.integers(0, 2**32))
+@example(seed=1500)  # The sink receives nothing.
 def test_generated_history(name, seed):
     run, workload = Run(seed), registry.load("workloads", name)
     GENERATORS[name](run)

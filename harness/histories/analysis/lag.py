@@ -38,7 +38,8 @@ def trace_lag(operations: Sequence[Operation]) -> dict[str, list[tuple[int, int]
         for name in stands if sent else [who] if who is not None else []:
             behind = sum(max(0, end - stands[name].get(p, 0)) for p, end in ends.items())
             found.setdefault(name, []).append((operation.completion.time // 1_000, behind))
-    return {name: of for name, of in found.items() if stands[name] and ends}
+    # A group that has received nothing counts too, because its lag is the largest.
+    return found if ends else {}
 
 
 def _iter_end_offsets(operation: Operation) -> Iterator[tuple[str, int]]:
