@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from ..harness.api.durations import LogRange, Timeouts, get_failover_ms, get_timeouts
-from ..harness.api.logs import choose_log
+from ..harness.api.logs import ReplicatedLog, choose_log
 from ..harness.api.schedule import Fault
 from ..harness.api.topology import PROGRAM, Topology
 from .rhythm import allowed_time_range, choose_weighted_random_value
@@ -161,9 +161,16 @@ class Aim(NamedTuple):
         partition = self.choose_random_topic_partition()
         return f"leader({partition})" if partition else self.any_data_node_selector
 
+    def get_log(self, name: str) -> ReplicatedLog:
+        return next(log for log in self.topology.logs if log.name == name)
+
+    def name_in_sync_replicas(self, partition: str | None) -> str:
+        """Return the selector for a log's in-sync replicas. A view that knows only leaders rejects `isr`."""
+        is_known = partition and self.get_log(partition).reports_followers
+        return f"isr({partition})" if is_known else self.all_data_nodes_selector
+
     def choose_selector_for_in_sync_replicas(self) -> str:
-        partition = self.choose_random_topic_partition()
-        return f"isr({partition})" if partition else self.all_data_nodes_selector
+        return self.name_in_sync_replicas(self.choose_random_topic_partition())
 
     def choose_selector_for_random_coordinator(self) -> str:
         """Return a selector for a random transaction or group coordinator, or for a leader if there is

@@ -142,7 +142,7 @@ def _draw_lagging_kill(aim: Aim, partition: str) -> list[Fault]:
     alone_ms = aim.max_allowed_replica_lag_ms * aim.rng.randint(4, 8) // 10
     down_ms = aim.session_timeout_ms + aim.rng.randint(1_500, 4_000)
     return [
-        Fault(at_ms=0, kind="pause", selector=f"followers({partition})", duration_ms=alone_ms + 200),
+        Fault(at_ms=0, kind="pause", selector=aim.get_log(partition).followers, duration_ms=alone_ms + 200),
         _make_kill_fault(f"leader({partition})", down_ms, at_ms=alone_ms),
     ]
 
@@ -154,7 +154,7 @@ def _draw_isr_kills(aim: Aim, partition: str, down_ms: int) -> list[Fault]:
     gap_ms = aim.rng.randint(1, aim.session_timeout_ms + 2_000)
     return [
         _make_kill_fault(f"leader({partition})", gap_ms + down_ms),
-        _make_kill_fault(f"isr({partition})", down_ms, at_ms=gap_ms),
+        _make_kill_fault(aim.name_in_sync_replicas(partition), down_ms, at_ms=gap_ms),
     ]
 
 

@@ -83,8 +83,7 @@ async def bag_node(env: NodeEnvironment) -> None:
 
 
 class BagView:
-    def __init__(self, topology: Topology) -> None:
-        self._nodes = tuple(node.name for node in topology.data_nodes)
+    def __init__(self) -> None:
         self._leader: tuple[str, ...] = ()
 
     def observe(self, event: NodeEvent) -> None:
@@ -92,9 +91,7 @@ class BagView:
             self._leader = (event.node,)
 
     def select(self, function: str, argument: str) -> tuple[str, ...]:
-        followers = tuple(name for name in self._nodes if name not in self._leader)
-        everyone = dict.fromkeys(("isr", "replicas"), self._nodes)
-        return {"leader": self._leader, "followers": followers, "nobody": (), **everyone}[function]
+        return {"leader": self._leader, "nobody": ()}[function]
 
 
 class Bag:
@@ -147,7 +144,7 @@ class ToyBag(System):
         return ("-m", "toy_bag")
 
     def view(self, topology: Topology) -> BagView:
-        return BagView(topology)
+        return BagView()
 
     async def ready(self, cluster: Cluster) -> None:
         host = cluster.client_host(cluster.topology.clients[0])

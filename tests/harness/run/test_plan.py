@@ -143,6 +143,13 @@ def test_a_workload_on_a_system_that_cannot_is_rejected(monkeypatch: pytest.Monk
         resolve_plan(spec())
 
 
+def test_random_kills_need_only_the_leader_from_a_view() -> None:
+    plans = [resolve_plan(spec(nemesis="kill", seed=seed, time_limit_ms=120_000)) for seed in range(5)]
+    selectors = {fault.selector for plan in plans for fault in plan.schedule.faults}
+    assert {"leader(bag/0)", "all-leader(bag/0)"} <= selectors
+    assert not any(selector.startswith(("isr", "followers")) for selector in selectors)
+
+
 def test_the_command_that_runs_it_again() -> None:
     assert (
         repro.format_repro_command(Spec(time_limit_ms=300_000))
