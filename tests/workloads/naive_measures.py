@@ -273,7 +273,8 @@ def measure(workload, ops, events, heals, partitions, copies):
         case "group" | "rebalance-storm":
             own = {"idle consumers": idle_consumers(ops)}
             own = own if workload == "group" else {"time without an owner": time_without_an_owner(ops)}
-            return own | {"maximum lag": maximum_lag(ops), "duplicates": duplicates(ops)}
+            repeated = duplicates(ops) if list_records(ok(ops, "effects")) else None
+            return own | {"maximum lag": maximum_lag(ops), "duplicates": repeated}
         case "slow-consumer" | "fanout":
             return {
                 "maximum lag": maximum_lag(ops),
