@@ -72,19 +72,19 @@ def explore(words):
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("words", "runs"),
+    ("words", "runs", "journals"),
     [
-        ("--time-limit 10000ms", 1),
-        ("--time-limit 10 --runs 5", 1),
-        ("--time-limit 11", 0),
-        ("--time-limit 10 --strategy enumerate", 0),
+        ("--time-limit 10000ms", 1, 1),
+        ("--time-limit 10 --runs 5", 1, 1),
+        ("--time-limit 11", 0, 2),
+        ("--time-limit 10 --strategy enumerate", 1, 2),  # It makes a run however short its budget is.
     ],
 )
-def test_the_journal_of_0_15_is_found_only_by_its_search(words, runs, tmp_path, monkeypatch):
+def test_the_journal_of_0_15_is_found_only_by_its_search(words, runs, journals, tmp_path, monkeypatch):
     shutil.copytree(DATA / "0.15/search", tmp_path / "search")
     monkeypatch.chdir(tmp_path)
     assert explore(words) == runs
-    assert len(list(tmp_path.glob("search/.resume-*"))) == 2 - runs
+    assert len(list(tmp_path.glob("search/.resume-*"))) == journals
 
 
 @pytest.mark.long
