@@ -35,8 +35,7 @@ def write_audit_page_and_run_reports(result: AuditResult) -> Path:
     path of the page. Raises `OSError` on I/O errors.
     """
     path = Path(result.dir) / PAGE
-    # The directory of a timed run may not have been kept. Without this check, the audit would have no page.
-    names = {Path(run): title for run, title in _title_runs(result).items() if Path(run).exists()}
+    names = {Path(run): title for run, title in _title_runs(result).items()}
     # The audit has tested its fixes already, so no further run is made.
     if problems := write_linked_runs(names, path, may_run=False):
         raise OSError(0, problems[0])

@@ -1,6 +1,7 @@
 """`chaos audit` on the sample configurations."""
 
 import json
+import re
 import shutil
 import subprocess
 import tomllib
@@ -64,6 +65,19 @@ def test_a_loss_is_found_and_its_diff_passes_a_second_audit(tmp_path: Path) -> N
     ]
     code, result = audit_patched("properties-acks-1", tmp_path / "after", fix, *options, "--seed", "1")
     assert (code, get_states(result)) == (0, {"isolated-leader": "not-found"})
+
+
+@pytest.mark.long
+def test_an_audit_keeps_exactly_the_runs_that_its_result_names(tmp_path: Path) -> None:
+    """In this sample, only the table of measures names one of the timed runs."""
+    expected = copy_sample("librdkafka-safe", tmp_path / "sample")
+    options = (*expected["options"], "--only", "lost-disk", "--seeds", "2", "--no-fixes")
+    code, result = run_chaos(tmp_path / "sample", "audit", *expected["files"], *options)
+    runs = Path(result["dir"]) / "runs"
+    named = set(re.findall(rf'"({re.escape(str(runs))}/[^"]+)"', json.dumps(result)))
+    assert code == 0 and 0 < len(named) < result["runs"]
+    assert named == {str(run) for run in runs.iterdir() if not run.is_symlink()}
+    assert all(Path(run, "report.html").exists() for run in named)
 
 
 @pytest.mark.long

@@ -1,6 +1,6 @@
 """A complete audit: test the configuration, search for fixes, and store the result."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -115,18 +115,6 @@ class AuditResult(msgspec.Struct, frozen=True, kw_only=True):
     def inputs(self) -> Inputs | None:
         inputs: Inputs | None = getattr(self, self.product.result_key)
         return inputs
-
-    def iter_run_directories(self) -> Iterator[str]:
-        """Yield the directories of the runs that the audit's result links to."""
-        fixes = [*self.fixes, *(fix.alternative for fix in self.fixes if fix.alternative)]
-        rows = [*self.rows, *(row for fix in fixes for row in fix.rows)]
-        cells = [cell for row in rows for cell in row.cells.values()]
-        limits = [*self.limits, *(limit for fix in self.fixes for limit in fix.limits)]
-        runs = [*(cell.run for cell in cells), *(probe.run for limit in limits for probe in limit.probes)]
-        entries = (
-            entry for row in (self.comparison.rows if self.comparison else ()) for entry in row.entries
-        )
-        yield from dict.fromkeys(filter(None, [*runs, *(entry.run.dir for entry in entries if entry.run)]))
 
 
 class Audit:
@@ -266,7 +254,7 @@ class Audit:
             dir=str(folder),
         )
         result = msgspec.structs.replace(result, **{self._product.result_key: self.subject.configuration})
-        runner.delete_unneeded_run_directories(keep=set(result.iter_run_directories()))
+        runner.delete_unnamed_runs(result)
         try:
             write_atomically(folder / RESULT, store.encode_pretty_json(result))
         except OSError as error:

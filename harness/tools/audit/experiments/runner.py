@@ -2,7 +2,7 @@
 executed only once per audit.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -89,10 +89,13 @@ class Runner:
     def lift_budget(self) -> None:
         self._engine.budget = Budget()
 
-    def delete_unneeded_run_directories(self, keep: Collection[str]) -> None:
-        """Delete the directories of all runs except `keep`."""
+    def delete_unnamed_runs(self, result: msgspec.Struct) -> None:
+        """Delete the directories of the runs that no field of `result` names. A list of such fields would
+        miss a new one, whose link would then lead nowhere.
+        """
+        document = msgspec.json.encode(result)
         for observation in self._known.values():
-            if observation.dir not in keep and self._engine.owns(observation.dir):
+            if msgspec.json.encode(observation.dir) not in document and self._engine.owns(observation.dir):
                 store.remove_run_directory(Path(observation.dir))
 
     def _run_uncached_scenarios(self, asked: Sequence[tuple[Scenario, Spec]]) -> list[Observation]:

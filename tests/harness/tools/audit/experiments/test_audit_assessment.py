@@ -69,7 +69,7 @@ def audit(tmp_path, monkeypatch):
 
         monkeypatch.setattr(Runner, "_run_uncached_scenarios", run_model)
         monkeypatch.setattr(KafkaSubject, "list_limits", lambda self, change: [])
-        monkeypatch.setattr(Runner, "delete_unneeded_run_directories", lambda self, keep: None)
+        monkeypatch.setattr(Runner, "delete_unnamed_runs", lambda self, result: None)
         for name, text in files.items():
             Path(name).write_text(text)
         request = AuditRequest(
