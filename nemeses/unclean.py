@@ -50,9 +50,10 @@ def _draw_unclean_election_faults(aim: Aim) -> list[Fault]:
     behind_ms = aim.max_allowed_replica_lag_ms + 1_000
     death_ms = behind_ms + aim.rng.randint(1_000, 2_000)
     down_ms = until_elected_ms + aim.rng.randint(2_000, 4_000)
+    followers, in_sync = aim.get_log(partition).followers, aim.name_in_sync_replicas(partition)
     return [
-        _draw_follower_fault(aim, f"one-of(followers({partition}))", death_ms + 300),
-        Fault(at_ms=death_ms, kind="kill", selector=f"isr({partition})", duration_ms=down_ms),
+        _draw_follower_fault(aim, f"one-of({followers})", death_ms + 300),
+        Fault(at_ms=death_ms, kind="kill", selector=in_sync, duration_ms=down_ms),
     ]
 
 

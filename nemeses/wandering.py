@@ -49,9 +49,9 @@ def _draw_isolations(aim: Aim) -> list[Fault]:
         isolations.append(_make_leader_isolation_fault(aim, leader, at_ms, away_ms))
         at_ms += away_ms + BACK_MS.draw_random_value(aim.rng)
 
-    can_spare_follower = partition and len(aim.topology.with_role(aim.role_name_of_data_nodes)) > 2
-    if can_spare_follower and choose_weighted_random_value(aim.rng, ((1, False), (1, True))):
-        follower = f"one-of(followers({partition}))"
+    can_spare_follower = len(aim.topology.with_role(aim.role_name_of_data_nodes)) > 2
+    if partition and can_spare_follower and choose_weighted_random_value(aim.rng, ((1, False), (1, True))):
+        follower = f"one-of({aim.get_log(partition).followers})"
         return [make_network_partition_fault(follower, 0, at_ms, shape="peers"), *isolations]
     return isolations
 

@@ -143,11 +143,12 @@ def test_a_workload_on_a_system_that_cannot_is_rejected(monkeypatch: pytest.Monk
         resolve_plan(spec())
 
 
-def test_random_kills_need_only_the_leader_from_a_view() -> None:
-    plans = [resolve_plan(spec(nemesis="kill", seed=seed, time_limit_ms=120_000)) for seed in range(5)]
-    selectors = {fault.selector for plan in plans for fault in plan.schedule.faults}
-    assert {"leader(bag/0)", "all-leader(bag/0)"} <= selectors
-    assert not any(selector.startswith(("isr", "followers")) for selector in selectors)
+@pytest.mark.parametrize("nemesis", ["kill", "unclean", "wandering"])
+def test_random_faults_need_only_the_leader_from_a_view(nemesis: str) -> None:
+    plans = [resolve_plan(spec(nemesis=nemesis, seed=seed, time_limit_ms=120_000)) for seed in range(5)]
+    selectors = " ".join(fault.selector for plan in plans for fault in plan.schedule.faults)
+    assert "all-leader(bag/0)" in selectors
+    assert "isr(" not in selectors and "followers(" not in selectors
 
 
 def test_the_command_that_runs_it_again() -> None:
