@@ -143,12 +143,19 @@ def test_a_workload_on_a_system_that_cannot_is_rejected(monkeypatch: pytest.Monk
         resolve_plan(spec())
 
 
-@pytest.mark.parametrize("nemesis", ["kill", "unclean", "wandering"])
-def test_random_faults_need_only_the_leader_from_a_view(nemesis: str) -> None:
+@pytest.mark.parametrize(
+    ("nemesis", "expected"),
+    [
+        ("kill", {"leader(bag/0)", "all-leader(bag/0)"}),
+        ("unclean", {"stores", "one-of(all-leader(bag/0))"}),
+        ("wandering", {"leader(bag/0)", "one-of(all-leader(bag/0))"}),
+    ],
+)
+def test_random_faults_need_only_the_leader_from_a_view(nemesis: str, expected: set[str]) -> None:
     plans = [resolve_plan(spec(nemesis=nemesis, seed=seed, time_limit_ms=120_000)) for seed in range(5)]
-    selectors = " ".join(fault.selector for plan in plans for fault in plan.schedule.faults)
-    assert "all-leader(bag/0)" in selectors
-    assert "isr(" not in selectors and "followers(" not in selectors
+    selectors = {fault.selector for plan in plans for fault in plan.schedule.faults}
+    assert expected <= selectors
+    assert not any("isr" in selector or "followers" in selector for selector in selectors)
 
 
 def test_the_command_that_runs_it_again() -> None:
